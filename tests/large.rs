@@ -98,7 +98,7 @@ async fn a_thousand_droplets_are_evaluated_at_least_every_two_minutes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_forecast_for_a_thousand_droplets_is_there_within_half_a_minute() {
+async fn a_forecast_for_a_thousand_droplets_is_there_within_half_a_minute_and_then_every_minute() {
     let account = Account::new(1000);
     let spec = Arc::new(account.world.with(|world| world.scenario().cluster_spec()));
     let (targets, forecast) = ([(Metric::Cpu, 60.0)].into(), ForecastMode::Full);
@@ -116,7 +116,7 @@ async fn a_forecast_for_a_thousand_droplets_is_there_within_half_a_minute() {
         }
         sleep(evaluation.observation.refresh_interval(MINUTE / 2)).await;
     }
-    assert!(last.is_some() && longest <= MINUTE * 5 / 4, "{longest:?}");
+    assert!(last.is_some() && longest <= MINUTE, "{longest:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -202,12 +202,12 @@ impl Observation {
     pub const DROPLETS_PER_REQUEST: usize = 200;
 
     /// Returns the interval between refreshes. The list of a large cluster takes several requests, so that it is refreshed
-    /// less often than `usual`: as if each request took ten seconds.
+    /// less often than `usual`: as if each request took seven seconds. A thousand droplets are still read every minute.
     #[must_use]
     pub fn refresh_interval(&self, usual: Duration) -> Duration {
         // One request each for the number of clones and for the load balancer.
         let requests = self.members.len().div_ceil(Self::DROPLETS_PER_REQUEST) as u64 + 2;
-        if requests > 3 { usual.max(Duration::from_secs(requests * 10)) } else { usual }
+        if requests > 3 { usual.max(Duration::from_secs(requests * 7)) } else { usual }
     }
 
     /// An observation without any droplet.

@@ -40,6 +40,12 @@ impl Sampling {
         Self { size: if affordable >= droplets { droplets } else { affordable.min(MAX_SAMPLE) }, steps: 1 }
     }
 
+    /// Reduces a new sample to the droplets that can be read immediately. The others would count as missing data.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
+    pub fn limit(self, droplets: usize, limit: f64) -> Self {
+        if self.size < droplets { Self { size: self.size.min(limit.max(MIN_SAMPLE) as usize), ..self } } else { self }
+    }
+
     /// Returns the droplets to read in a step of the API. Neither the size nor a new droplet changes the rest of the choice.
     pub fn choose(self, mut droplets: Vec<DropletId>, step: u64) -> BTreeSet<DropletId> {
         let group_size = self.size.max(MAX_SAMPLE);

@@ -58,6 +58,8 @@ pub struct FetchSchedule {
     known_requests: Option<(Timestamp, Timestamp)>,
     /// The numbers of requests in the last hour.
     sent: VecDeque<(Timestamp, f64)>,
+    /// The time of the first refresh, and the hourly requests that were available then.
+    first_available: Option<(Timestamp, f64)>,
 }
 
 impl FetchSchedule {
@@ -113,10 +115,13 @@ impl FetchSchedule {
             groups(&selection.shown).into_iter().filter(|g| !essential.iter().any(|e| e.source == g.source)).collect();
         let per_step = self.requests_per_step(now, usage, timing);
         let per_refresh = f64::from(usage.minute_left) * SHARE_OF_MINUTE - BALANCER_REQUESTS;
-        let is_first = self.sent.is_empty();
+        let previous = self.sent.back().map(|(at, _)| *at);
         let steps = choose_sample(observation, timing, |droplets| {
             let [per_step, per_refresh] = [per_step, per_refresh].map(|budget| budget / requests(&essential));
-            if is_first { Sampling::first(droplets, per_step, per_refresh) } else { Sampling::new(droplets, per_step) }
+            let Some(previous) = previous else { return Sampling::first(droplets, per_step, per_refresh) };
+            let sampling = Sampling::new(droplets, per_step);
+            let is_new = period(previous, sampling.steps, timing) != period(now, sampling.steps, timing);
+            if is_new { sampling.limit(droplets, per_refresh) } else { sampling }
         });
         let ids: BTreeSet<DropletId> = observation.members.iter().map(|m| m.droplet.id).collect();
         self.fetched_at.retain(|key, _| !matches!(key, FetchKey::Droplet(id, ..) if !ids.contains(id)));
@@ -155,7 +160,11 @@ impl FetchSchedule {
     fn requests_per_step(&mut self, now: Timestamp, usage: Usage, timing: &Timing) -> f64 {
         self.sent.retain(|(at, _)| elapsed(*at, now) < HOUR);
         let available = f64::from(usage.hour_left) + self.sent.iter().map(|(_, requests)| requests).sum::<f64>();
-        let per_hour = available.min(usage.hour_limit.into()).max(1.0) * SHARE_OF_HOUR;
+        // A program that has just started will use more in a whole hour than it has so far.
+        let (started_at, at_start) = *self.first_available.get_or_insert((now, available));
+        let expected_of_others =
+            (at_start - available).max(0.0) * HOUR.div_duration_f64(elapsed(started_at, now).max(HOUR / 2));
+        let per_hour = available.min(f64::from(usage.hour_limit) - expected_of_others).max(1.0) * SHARE_OF_HOUR;
         per_hour * timing.metrics_step.div_duration_f64(HOUR)
     }
 
