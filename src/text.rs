@@ -83,6 +83,25 @@ pub fn fit_name(name: &str, width: usize) -> String {
     start + &end.iter().rev().collect::<String>()
 }
 
+/// Returns true if a text contains `lowercase` in any case.
+#[must_use]
+pub fn contains_ignoring_case(text: &str, lowercase: &str) -> bool {
+    if text.is_ascii() {
+        find_ignoring_ascii_case(text, lowercase).is_some()
+    } else {
+        text.to_lowercase().contains(lowercase)
+    }
+}
+
+/// Returns the byte at which a text contains `lowercase`, with its ASCII letters in any case.
+#[must_use]
+pub fn find_ignoring_ascii_case(text: &str, lowercase: &str) -> Option<usize> {
+    let wanted = lowercase.as_bytes();
+    let Some(first) = wanted.first() else { return Some(0) };
+    let is_match = |part: &[u8]| part[0].to_ascii_lowercase() == *first && part.eq_ignore_ascii_case(wanted);
+    text.as_bytes().windows(wanted.len()).position(is_match)
+}
+
 /// Starts a sentence.
 #[must_use]
 pub fn capitalize(text: &str) -> String {
@@ -128,6 +147,13 @@ mod tests {
         assert_eq!(fit("日本語", 4), "日…");
         assert_eq!(fit("web", 0), "");
         assert_eq!(fit("a\u{1b}[31mb", 20), "a[31mb");
+    }
+
+    #[test]
+    fn a_search_ignores_the_case() {
+        let found = ["", "web", "b-1", "web-12", "ä"].map(|wanted| contains_ignoring_case("WEB-1", wanted));
+        assert_eq!(found, [true, true, true, false, false]);
+        assert!(contains_ignoring_case("ÄRGER", "är"));
     }
 
     #[test]

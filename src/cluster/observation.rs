@@ -9,8 +9,8 @@ use jiff::Timestamp;
 
 use super::{
     Backoff, ClusterSpec, Cost, Droplet, DropletId, DropletStatus, Firewall, Health, Image, LoadBalancer, LoadSample,
-    Lock, Marker, Metric, Pause, Presence, Price, Problem, Reading, Release, Role, Series, Size, TemporaryLimits,
-    Timing, Trial, Version, elapsed,
+    Lock, Marker, Metric, OperationTag, Pause, Presence, Price, Problem, Reading, Release, Role, Series, Size,
+    TemporaryLimits, Timing, Trial, Version, elapsed,
 };
 
 /// How long DigitalOcean may take to create a droplet. Restoring a large snapshot takes up to half an hour.
@@ -84,7 +84,7 @@ impl Member {
     /// Returns true while an operation adds or removes it. An interrupted operation leaves it like this.
     #[must_use]
     pub fn is_unfinished(&self) -> bool {
-        self.is_pending() || self.is_draining()
+        self.role == Role::Clone && self.droplet.tags.iter().any(|tag| OperationTag::is_unfinished(tag))
     }
 
     /// Returns true if it is meant to get requests: active, attached, and not being added or removed.
@@ -398,7 +398,7 @@ impl Observation {
         // A new droplet whose health is not known yet may not respond. Without any results, all are taken for healthy.
         let is_health_known = self.members.iter().any(is_healthy);
         let others = self.serving().filter(|m| !ids.contains(&m.droplet.id) && (is_healthy(m) || !is_health_known));
-        others.count() >= min.max(1)
+        others.take(min.max(1)).count() == min.max(1)
     }
 
     /// Returns true if clones leave the load balancer by losing the cluster's tag.

@@ -288,23 +288,31 @@ impl OperationTag {
     /// Parses the tag of a clone that is being added.
     #[must_use]
     pub fn parse_pending(tag: &str) -> Option<Self> {
-        Self::parse("dropscale:pending:", tag).or_else(|| Self::parse_adding(tag))
+        tag.strip_prefix("dropscale:pending:").and_then(Self::parse).or_else(|| Self::parse_adding(tag))
     }
 
     /// Parses the tag of a clone whose creation takes longer than an operation waits.
     #[must_use]
     pub fn parse_adding(tag: &str) -> Option<Self> {
-        Self::parse("dropscale:adding:", tag)
+        Self::parse(tag.strip_prefix("dropscale:adding:")?)
     }
 
     /// Parses the tag of a clone that is being removed.
     #[must_use]
     pub fn parse_draining(tag: &str) -> Option<Self> {
-        Self::parse("dropscale:draining:", tag)
+        Self::parse(tag.strip_prefix("dropscale:draining:")?)
     }
 
-    fn parse(kind: &str, tag: &str) -> Option<Self> {
-        let (at, nonce) = tag.strip_prefix(kind)?.split_once(':')?;
+    /// Returns true for the tag of a clone that is being added or removed.
+    #[must_use]
+    pub fn is_unfinished(tag: &str) -> bool {
+        Self::parse_pending(tag).is_some() || Self::parse_draining(tag).is_some()
+    }
+
+    /// Parses what follows the kind. Each frame checks all tags of all droplets, and hardly any gets this far.
+    #[cold]
+    fn parse(rest: &str) -> Option<Self> {
+        let (at, nonce) = rest.split_once(':')?;
         Some(Self { at: parse_unix_seconds(at)?, nonce: Nonce::parse(nonce)? })
     }
 

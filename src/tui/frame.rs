@@ -139,6 +139,9 @@ pub fn draw_too_small(frame: &mut Frame, context: &Context) {
 
 /// Gives text without a colour this style.
 pub fn style_text(buffer: &mut Buffer, style: Style) {
+    if style == Style::new() {
+        return;
+    }
     for cell in buffer.content.iter_mut().filter(|cell| cell.fg == Color::Reset) {
         cell.set_style(style);
     }

@@ -134,7 +134,9 @@ fn choose<'a>(target: Option<DropletId>, context: &PlanContext<'a>) -> Result<&'
     if clone.serves() && !observation.can_spare(clone.droplet.id, policy.min) {
         return Err(Refusal::AtMinimum { min: policy.min });
     }
-    if let Some(failure) = observation.mass_failure_without(clone.droplet.id).filter(|_| !options.force) {
+    if !options.force
+        && let Some(failure) = observation.mass_failure_without(clone.droplet.id)
+    {
         return Err(Refusal::MassFailure(failure));
     }
     Ok(clone)

@@ -226,5 +226,6 @@ fn draw_events(frame: &mut Frame, area: Rect, context: &Context) {
     if lines.is_empty() {
         lines.push(Line::from(Span::styled("Nothing has happened since the start", context.theme().label)));
     }
-    frame.render_widget(Paragraph::new(lines).block(block), area);
+    let height = u16::try_from(lines.len() + 1).unwrap_or(u16::MAX).min(area.height);
+    frame.render_widget(Paragraph::new(lines).block(block), Rect { height, ..area });
 }

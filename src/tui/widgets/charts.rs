@@ -197,7 +197,8 @@ impl<'a> Charts<'a> {
             block = block.title(note.right_aligned());
         }
         let inner = block.inner(area);
-        frame.render_widget(block, area);
+        // A block visits every cell of its area, and only the heading is visible.
+        frame.render_widget(block, Rect { height: area.height.min(1), ..area });
         let times = u16::from(self.has_times && area.height >= MIN_HEIGHT_WITH_TIMES);
         let [body, times] = Layout::vertical([Constraint::Fill(1), Constraint::Length(times)]).areas(inner);
         let values =

@@ -8,7 +8,7 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
-use ratatui::widgets::{Row, Sparkline, SparklineBar, Table};
+use ratatui::widgets::{Sparkline, SparklineBar};
 use serde_json::json;
 
 use super::outliers::{Oddity, Outliers};
@@ -17,6 +17,7 @@ use super::{Period, RowSelection, Value, end_with, panel, scrollbar, value};
 use crate::cluster::{Busy, Health, Member, Metric, Scope, Unit, dollars, elapsed};
 use crate::column::Column;
 use crate::scaling::Level;
+use crate::text::contains_ignoring_case;
 use crate::tui::export::Records;
 use crate::tui::format::{UNKNOWN, age, fit_name};
 use crate::tui::status::{Status, stale_for};
@@ -83,16 +84,12 @@ impl<'a> DropletTable<'a> {
         let visible = selection.visible_rows(&self.ids(), body.height.into());
         let shown = &self.members[visible.clone()];
         let widths: Vec<Constraint> = columns.iter().map(|(_, width)| Constraint::Length(*width)).collect();
-        let titles = columns.iter().map(|(column, width)| self.column_title(*column, *width));
-        let titles = Row::new(titles).style(theme.label);
-        let rows = shown
-            .iter()
-            .map(|member| columns.iter().map(|(column, width)| self.cell(member, *column, *width)).collect());
-        let table = Table::new(rows.collect::<Vec<Row>>(), widths.clone()).header(titles).column_spacing(SPACING);
-        frame.render_widget(table, header.union(body));
         let layout = Layout::horizontal(widths).spacing(SPACING);
-        for ((column, _), place) in columns.iter().zip(layout.split(header).iter()) {
-            self.context.target(*place, Target::Column(*column));
+        frame.buffer_mut().set_style(header, theme.label);
+        for (&(column, width), &title) in columns.iter().zip(layout.split(header).iter()) {
+            frame.render_widget(self.column_title(column, width), title);
+            self.context.target(title, Target::Column(column));
+            self.draw_column(frame, Rect { x: title.x, width: title.width, ..body }, shown, column);
         }
         for (row, member) in body.rows().zip(shown) {
             self.context.target(row, Target::Row(member.droplet.id.0));
@@ -100,17 +97,21 @@ impl<'a> DropletTable<'a> {
                 frame.buffer_mut().set_style(Rect { width: columns[0].1, ..row }, theme.selected);
             }
         }
-        for ((column, _), place) in columns.iter().zip(layout.split(body).iter()) {
-            if let Column::Metric(metric) = column
-                && let Some(area) = chart_area(*metric, *place)
-            {
-                self.draw_charts(frame, area, shown, *metric);
-            }
-        }
         if shown.is_empty() {
             frame.render_widget(Line::styled(self.explain_emptiness(), theme.label).centered(), body);
         }
         scrollbar(frame, theme, body, visible.start, visible.len(), self.members.len());
+    }
+
+    fn draw_column(&self, frame: &mut Frame, area: Rect, members: &[&Member], column: Column) {
+        for (row, member) in area.rows().zip(members) {
+            frame.buffer_mut().set_line(row.x, row.y, &self.cell(member, column, row.width), row.width);
+        }
+        if let Column::Metric(metric) = column
+            && let Some(area) = chart_area(metric, area)
+        {
+            self.draw_charts(frame, area, members, metric);
+        }
     }
 
     fn title(&self) -> String {
@@ -288,7 +289,7 @@ pub fn public_address(member: &Member) -> Option<&str> {
 
 /// Searches name, status, role, address and tags.
 fn matches(member: &Member, context: &Context, wanted: &str) -> bool {
-    let contains = |text: &str| text.to_lowercase().contains(wanted);
+    let contains = |text: &str| contains_ignoring_case(text, wanted);
     wanted.is_empty()
         || contains(&member.droplet.name)
         || contains(&Status::of_droplet(member, context.cluster).text)
