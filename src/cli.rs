@@ -27,6 +27,7 @@ pub const EXAMPLES: &str = "
   dropscale status                    show metrics and the recommended action
   dropscale up --dry-run              show the API requests that would add a clone
   dropscale scale 4                   add or remove clones until 4 droplets are serving
+  dropscale logs -f --grep timeout    follow the logs of all droplets
   dropscale backtest                  show what autoscaling would have cost last week
   dropscale auto --watch --every 60s  scale automatically until stopped";
 
@@ -158,6 +159,12 @@ pub enum CliCommand {
     Adopt(AdoptArgs),
     /// Check the configuration, the token and the cluster
     Doctor(DoctorArgs),
+    /// Open a shell on a droplet
+    Ssh(SshArgs),
+    /// Run a command on all droplets
+    Run(RunArgs),
+    /// Show the logs of all droplets, merged by time
+    Logs(LogsArgs),
     /// Show what the cluster costs this month
     Cost,
     /// Show past operations and their reasons
@@ -367,6 +374,54 @@ pub struct DoctorArgs {
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long, requires = "change")]
     pub yes: bool,
+}
+
+/// The arguments of `ssh`.
+#[derive(Debug, Clone, Args)]
+pub struct SshArgs {
+    /// Name or ID of the droplet [default: the sickest one]
+    #[arg(value_name = "NAME|ID")]
+    pub name: Option<String>,
+}
+
+/// The arguments of `run`.
+#[derive(Debug, Clone, Args)]
+pub struct RunArgs {
+    /// Names or IDs of droplets, or "unhealthy", separated by commas [default: all but guests]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub on: Vec<String>,
+    /// How long to wait for the command on each droplet
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = interval)]
+    pub timeout: Duration,
+    /// A program and its arguments, or one quoted line for the shell
+    #[arg(last = true, required = true)]
+    pub command: Vec<String>,
+}
+
+/// The arguments of `logs`.
+#[derive(Debug, Clone, Args)]
+pub struct LogsArgs {
+    /// Continue with new lines and new droplets
+    #[arg(short, long)]
+    pub follow: bool,
+    /// How far to go back
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
+    pub since: Duration,
+    /// Only show lines with this text, in upper or lower case
+    #[arg(long, value_name = "TEXT")]
+    pub grep: Option<String>,
+    /// Names or IDs of droplets, or "unhealthy", separated by commas [default: all]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub on: Vec<String>,
+    /// Read this unit of the journal. Can be repeated [default: the setting logs]
+    #[arg(short, long, group = "source", value_delimiter = ',')]
+    pub unit: Vec<String>,
+    /// Read this file. Can be repeated, and contain *
+    #[arg(long, group = "source")]
+    pub file: Vec<String>,
+    /// Read the output of this command, such as "docker logs -f -t app"
+    #[arg(long, group = "source")]
+    pub command: Option<String>,
 }
 
 /// The arguments of `history`.

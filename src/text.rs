@@ -17,6 +17,23 @@ pub fn clean(text: &str) -> Cow<'_, str> {
     Cow::Owned(cleaned.collect())
 }
 
+/// Makes control and invisible characters visible, such as `\x1b`. Tabs stay.
+#[must_use]
+pub fn escape(text: &str) -> Cow<'_, str> {
+    if text.chars().all(is_safe) {
+        return Cow::Borrowed(text);
+    }
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
+        match u8::try_from(c) {
+            _ if is_safe(c) || c == '\t' => escaped.push(c),
+            Ok(byte) => escaped.extend(byte.escape_ascii().map(char::from)),
+            Err(_) => escaped.extend(c.escape_unicode()),
+        }
+    }
+    Cow::Owned(escaped)
+}
+
 /// Returns true unless a character is a control character, a directional mark, or another invisible character.
 #[must_use]
 pub fn is_safe(c: char) -> bool {
@@ -154,6 +171,11 @@ mod tests {
         let found = ["", "web", "b-1", "web-12", "ä"].map(|wanted| contains_ignoring_case("WEB-1", wanted));
         assert_eq!(found, [true, true, true, false, false]);
         assert!(contains_ignoring_case("ÄRGER", "är"));
+    }
+
+    #[test]
+    fn escaped_characters_are_visible() {
+        assert_eq!(escape("ä\u{1b}[2J\r\u{9b}\u{202e}\t"), "ä\\x1b[2J\\r\\x9b\\u{202e}\t");
     }
 
     #[test]

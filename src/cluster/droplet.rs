@@ -1,6 +1,7 @@
 //! Droplets and their roles in a cluster.
 
 use std::fmt;
+use std::net::Ipv4Addr;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -85,6 +86,9 @@ pub struct Address {
     pub ip: String,
     /// True if it can be reached from the internet, not only from the VPC.
     pub public: bool,
+    /// The mask of its subnet, for a private address.
+    #[serde(skip)]
+    pub netmask: Option<Ipv4Addr>,
 }
 
 /// An image or snapshot that droplets are created from.

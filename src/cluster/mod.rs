@@ -16,6 +16,7 @@ mod log;
 mod metric;
 mod name;
 mod observation;
+mod outliers;
 mod presence;
 mod problem;
 mod release;
@@ -37,13 +38,14 @@ pub use log::{LogEntry, LoggedReason};
 pub use metric::{Busy, DropletSeries, LoadBalancerSeries, Metric, Projection, Scope, Source, Unit};
 pub use name::{PrefixError, check_prefix, clone_number, free_clone_names};
 pub use observation::{MAX_NEW_DROPLETS, MassFailure, Member, Observation};
+pub use outliers::{Oddity, Outliers, Symptom};
 pub use presence::Presence;
 pub use problem::Problem;
 pub use release::{
     Release, ReleaseState, Trial, Version, parse_releasing, parse_replaces, releasing_tag, replaces_tag,
 };
 pub use series::{LabelledSeries, Sample, Series};
-pub use spec::{CloneSpec, ClusterSpec, Timing};
+pub use spec::{CloneSpec, ClusterSpec, LogSource, Timing};
 pub use tag::{
     DETACHED_TAG, Lock, Marker, Nonce, OperationTag, PROTECT_TAG, Pause, is_reserved_tag, is_unknown_tag,
     ownership_tag, owning_cluster, power_on_tag,

@@ -25,6 +25,25 @@ pub struct ClusterSpec {
     pub protect: Vec<String>,
     /// Polling intervals and timeouts.
     pub timing: Timing,
+    /// Where its droplets write their logs.
+    pub logs: LogSource,
+}
+
+/// Where the log of a droplet is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LogSource {
+    /// These units in the journal of systemd. Without any, the whole journal.
+    Journal(Vec<String>),
+    /// These files. A path may contain `*`.
+    Files(Vec<String>),
+    /// The output of this shell command.
+    Command(String),
+}
+
+impl Default for LogSource {
+    fn default() -> Self {
+        Self::Journal(Vec::new())
+    }
 }
 
 impl ClusterSpec {

@@ -8,9 +8,11 @@ use clap_complete::env::Shells;
 use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell};
 use tokio::time::timeout;
 
+use super::find::UNHEALTHY;
 use crate::cli::Cli;
 use crate::cloud::Cloud;
 use crate::cloud::digitalocean::{Client, ClientOptions};
+use crate::cluster::Role;
 use crate::config::{self, Environment, Flags};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
@@ -39,13 +41,21 @@ pub fn run(shell: Shell, console: Console) -> Result<Exit, Failure> {
 
 /// Completes a command line and exits, if a shell has asked for that.
 pub fn complete() {
-    let clones = || droplets(|is_clone| is_clone);
-    let guests = || droplets(|is_clone| !is_clone);
+    let clones = || droplets(|role| role == Role::Clone);
+    let guests = || droplets(|role| role == Role::Guest);
+    let all = || droplets(|_| true);
+    let on = move |command: clap::Command| {
+        let words = move || all().into_iter().chain([CompletionCandidate::new(UNHEALTHY)]).collect();
+        command.mut_arg("on", |arg| arg.add(ArgValueCandidates::new(words)))
+    };
     let command = || {
         Cli::command()
             .mut_arg("cluster", |arg| arg.add(ArgValueCandidates::new(clusters)))
             .mut_subcommand("down", |down| down.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(clones))))
             .mut_subcommand("adopt", |adopt| adopt.mut_arg("names", |arg| arg.add(ArgValueCandidates::new(guests))))
+            .mut_subcommand("ssh", |ssh| ssh.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(all))))
+            .mut_subcommand("run", on)
+            .mut_subcommand("logs", on)
     };
     CompleteEnv::with_factory(command).var(VARIABLE).complete();
 }
@@ -63,8 +73,8 @@ fn clusters() -> Vec<CompletionCandidate> {
     clusters.map(|cluster| CompletionCandidate::new(&cluster.spec.name)).collect()
 }
 
-/// Returns the clones of the selected cluster, or its other droplets. Nothing if that is unknown or takes too long.
-fn droplets(is_wanted: fn(bool) -> bool) -> Vec<CompletionCandidate> {
+/// Returns the droplets of the selected cluster that have certain roles. Nothing if that is unknown or takes too long.
+fn droplets(is_wanted: fn(Role) -> bool) -> Vec<CompletionCandidate> {
     let (flags, environment) = (flags(), Environment::current());
     let read = async {
         let config = config::load(&flags, &environment)?;
@@ -72,8 +82,7 @@ fn droplets(is_wanted: fn(bool) -> bool) -> Vec<CompletionCandidate> {
         let client = Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?;
         let spec = &config.cluster().spec;
         let droplets = timeout(API_TIMEOUT, client.droplets(&spec.tag)).await.unwrap_or_else(|_| Ok(Vec::new()))?;
-        let others = droplets.iter().filter(|droplet| !spec.is_base(droplet));
-        let wanted = others.filter(|droplet| is_wanted(droplet.is_owned(spec)));
+        let wanted = droplets.iter().filter(|droplet| is_wanted(droplet.role(spec, None)));
         Ok(wanted.map(|droplet| CompletionCandidate::new(&droplet.name)).collect())
     };
     block_on(read).unwrap_or_default()

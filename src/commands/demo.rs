@@ -36,7 +36,7 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
     options.minute_limit = if scenario.limits.minute == 0 { u32::MAX } else { scenario.limits.minute };
     let client = Client::new(options)?;
     let (demo, commands) = mpsc::channel(16);
-    runtime.spawn(handle_commands(world, commands));
+    runtime.spawn(handle_commands(world.clone(), commands));
     let setup = Setup {
         read_only: global.flags.read_only,
         dry_run: global.dry_run,
@@ -45,7 +45,12 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
         range: RANGE,
         ..Setup::new(vec![cluster(&scenario)?], random_nonces())
     };
-    let options = Options { range: RANGE, demo_versions, ..live::options(global, None, environment, console)? };
+    let options = Options {
+        range: RANGE,
+        demo_versions,
+        demo_logs: Some(Arc::new(world)),
+        ..live::options(global, None, environment, console)?
+    };
     // With `--config` the demo uses the keys, columns and mouse setting of that configuration.
     let options = match &global.flags.config {
         Some(_) => live::with_config(&config::load(&global.flags, environment)?, options),
@@ -109,6 +114,7 @@ async fn handle_commands(world: SharedWorld, mut commands: mpsc::Receiver<DemoCo
             DemoCommand::KillDroplet(id) => {
                 world.power_off(id.0);
             }
+            DemoCommand::BreakDroplet(id) => world.set_unhealthy(id.0, true),
             DemoCommand::Outage(outage) => world.set_outage(outage),
         });
     }

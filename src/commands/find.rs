@@ -1,8 +1,78 @@
-//! Finds the droplet that a command line names.
+//! Finds the droplets that a command line names.
 
-use crate::cluster::{Member, Observation, Role};
+use std::collections::BTreeSet;
+
+use crate::cluster::{DropletId, Health, Member, Observation, Role, short_list};
+use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
+use crate::program::session::Session;
 use crate::suggest::did_you_mean;
+use crate::text::escape;
+
+/// The word in `--on` for the droplets that fail their health check.
+pub const UNHEALTHY: &str = "unhealthy";
+
+/// The droplets that `--on` selects.
+pub struct DropletChoice {
+    /// `None` for all droplets.
+    named: Option<BTreeSet<DropletId>>,
+    /// The droplets that were seen to be unhealthy, if they are wanted.
+    unhealthy: Option<BTreeSet<DropletId>>,
+    skips_guests: bool,
+}
+
+impl DropletChoice {
+    /// Reads the cluster, with its health only if the words need it: shells and logs must work while metrics do not.
+    pub async fn read_cluster(words: &[String], session: &Session) -> Result<Observation, Failure> {
+        let (mut observer, needs_health) = (session.observer(), words.iter().any(|word| word == UNHEALTHY));
+        let observation = if needs_health { observer.read_with_health().await? } else { observer.read().await? };
+        if observation.members.is_empty() {
+            return Err(Failure::new(Exit::Usage, format!("no droplet has the tag {:?}", session.spec().tag)));
+        }
+        if needs_health && observation.members.iter().all(|member| member.health == Health::Unknown) {
+            return Err(Failure::new(Exit::Failed, "the health of the droplets is unknown. Pass their names instead"));
+        }
+        Ok(observation)
+    }
+
+    /// Finds the droplets that the words name. Without any, all droplets are selected.
+    pub fn new(words: &[String], observation: &Observation) -> Result<Self, Failure> {
+        let wanted = words.iter().filter(|word| *word != UNHEALTHY);
+        let ids = wanted.map(|name| Ok(find_member(observation, name.trim(), Role::Clone)?.droplet.id));
+        let named = Some(ids.collect::<Result<_, Failure>>()?).filter(|_| !words.is_empty());
+        let unhealthy = words.iter().any(|word| word == UNHEALTHY).then(BTreeSet::new);
+        let mut choice = Self { named, unhealthy, skips_guests: false };
+        choice.add_unhealthy(observation);
+        Ok(choice)
+    }
+
+    /// Adds the droplets that are unhealthy now, if they are wanted. They stay selected after they recover.
+    pub fn add_unhealthy(&mut self, observation: &Observation) {
+        if let Some(ids) = &mut self.unhealthy {
+            ids.extend(observation.members.iter().filter(|m| m.health == Health::Unhealthy).map(|m| m.droplet.id));
+        }
+    }
+
+    /// Leaves out the guests that are not named, and says so.
+    pub fn without_guests(mut self, observation: &Observation, console: Console) -> Self {
+        let mut skipped: Vec<&Member> = observation.members.iter().filter(|member| self.contains(member)).collect();
+        self.skips_guests = true;
+        skipped.retain(|member| !self.contains(member));
+        if !skipped.is_empty() {
+            let names = short_list(&skipped, |member| escape(&member.droplet.name));
+            console.note(&format!("Skipping {names}: guests are only included if --on names them"));
+        }
+        self
+    }
+
+    /// Returns true if this droplet is selected.
+    pub fn contains(&self, member: &Member) -> bool {
+        let is_in =
+            |ids: &Option<BTreeSet<DropletId>>| ids.as_ref().is_some_and(|ids| ids.contains(&member.droplet.id));
+        let is_skipped = self.skips_guests && member.role == Role::Guest;
+        is_in(&self.named) || !is_skipped && (self.named.is_none() || is_in(&self.unhealthy))
+    }
+}
 
 /// Returns the member with this name or id. If there is none, the error suggests a similar name among the droplets with
 /// this role.

@@ -166,8 +166,8 @@ fn describe_theme_error(error: &ThemeError, config: Option<&Config>) -> String {
 /// Adds the settings of a configuration that the demo uses as well.
 pub fn with_config(config: &Config, options: Options) -> Options {
     let mouse = options.mouse || config.mouse;
-    let (columns, ssh_user) = (config.columns.clone(), config.ssh_user.clone());
-    Options { keymap: config.keymap.clone(), columns, mouse, ssh_user, ..options }
+    let (columns, ssh) = (config.columns.clone(), config.ssh.clone());
+    Options { keymap: config.keymap.clone(), columns, mouse, ssh, ..options }
 }
 
 /// The runtime of the worker. One thread is enough, since the worker mostly waits for the API.

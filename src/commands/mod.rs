@@ -14,11 +14,14 @@ mod info;
 mod init;
 mod limits;
 mod live;
+mod logs;
 mod man;
 mod pause;
 mod rehearse;
+mod run;
 mod scale;
 mod simulate;
+mod ssh;
 mod status;
 mod text;
 mod unlock;
@@ -92,6 +95,9 @@ fn dispatch(cli: &Cli, environment: &Environment, console: Console) -> Result<Ex
         }
         Some(CliCommand::Adopt(args)) => block_on(adopt::run(args, &open()?, console)),
         Some(CliCommand::Doctor(args)) => block_on(doctor::run(args, &open()?, console)),
+        Some(CliCommand::Ssh(args)) => block_on(ssh::run(args, &open()?, console)),
+        Some(CliCommand::Run(args)) => block_on(run::run(args, &open()?, console)),
+        Some(CliCommand::Logs(args)) => block_on(logs::run(args, &open()?, console)),
         Some(CliCommand::Cost) => block_on(cost::run(&open()?, console)),
         Some(CliCommand::History(args)) => {
             log::start(global, console);

@@ -9,6 +9,7 @@ use toml::Value;
 use super::field::{Field, Section, duration, flag, is_name, list, name_or_id, program, text};
 use super::file::read_text;
 use super::input::{Input, Setting};
+use super::logs::log_source;
 use super::policy::{check_policy, read_policy};
 use crate::cluster::{
     CloneSpec, ClusterSpec, Timing, check_prefix, clone_number, format_duration, is_reserved_tag, ownership_tag,
@@ -83,13 +84,20 @@ pub fn read_cluster(name: &str, input: &mut Input<'_>, resolve: &dyn Fn(&str) ->
         "Droplets that are never removed, by name or ID. The tag `dropscale:protect` has the same effect.",
     );
     let auto = input.read(&CLUSTER, flag("auto").default(false), "Start the terminal interface with autoscaling on.");
+    let logs = input.read(
+        &CLUSTER,
+        log_source("logs").optional("the whole journal").lenient(),
+        "The logs that `dropscale logs` and the terminal interface show. docs/ssh.md explains it.",
+    );
+    let logs = logs.unwrap_or_default();
     let mut policy = read_policy(input);
     let clone = read_clone(input, resolve);
     let mut timing = read_timing(input);
     adapt_defaults(input, &mut timing, &mut policy);
     let policy = Policy { metrics_step: timing.metrics_step, ..policy };
     let name = name.to_owned();
-    let spec = ClusterSpec { name, tag, base_droplet, snapshot, clone_prefix, load_balancer, clone, protect, timing };
+    let spec =
+        ClusterSpec { name, tag, base_droplet, snapshot, clone_prefix, load_balancer, clone, protect, timing, logs };
     check_spec(input, &spec);
     check_policy(input, &policy, &spec.timing, &spec.name);
     ClusterConfig { spec: Arc::new(spec), policy: Arc::new(policy), auto, settings: input.settings.clone() }

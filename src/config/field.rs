@@ -94,7 +94,11 @@ pub struct Field<T> {
 }
 
 impl<T: 'static> Field<T> {
-    fn new(name: &'static str, expects: &str, parse: impl Fn(&mut Value) -> Result<T, String> + 'static) -> Self {
+    pub(super) fn new(
+        name: &'static str,
+        expects: &str,
+        parse: impl Fn(&mut Value) -> Result<T, String> + 'static,
+    ) -> Self {
         Self {
             name,
             expects: expects.to_owned(),

@@ -11,6 +11,7 @@ use super::renamed::{MergedAction, current_value, merged_actions};
 use crate::cloud::digitalocean::{ApiUrl, ApiUrlError};
 use crate::column::Column;
 use crate::keymap::{KeyOverride, Keymap};
+use crate::ssh::{AddressChoice, Ssh};
 use crate::suggest::did_you_mean;
 
 static TOP: Section =
@@ -80,11 +81,7 @@ pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> Config {
             flag("mouse").default(false).flag("--mouse", flags.mouse.then_some(true)).lenient(),
             "Use the mouse in the terminal interface, as with `--mouse`. Hold Shift to select text.",
         ),
-        ssh_user: input.read(
-            &TOP,
-            text("ssh_user", "a user name", is_user_name).default("root").lenient(),
-            "The user for SSH sessions that the terminal interface opens.",
-        ),
+        ssh: read_ssh(input),
         journal: input.read(
             &TOP,
             flag("journal").default(true),
@@ -114,6 +111,27 @@ pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> Config {
         warnings: Vec::new(),
         settings: Vec::new(),
     }
+}
+
+fn read_ssh(input: &mut Input<'_>) -> Ssh {
+    let user = input.read(
+        &TOP,
+        text("ssh_user", "a user name", is_user_name).default(Ssh::default().user).lenient(),
+        "The user for shells, commands and logs on droplets.",
+    );
+    let address = input.read(
+        &TOP,
+        one_of("ssh_address", &["auto", "public", "private"]).default("auto").lenient(),
+        "The address of a droplet that SSH uses. `auto` takes the private one if this machine is in its subnet or there is no \
+         public one.",
+    );
+    let address = match address.as_str() {
+        "public" => AddressChoice::Public,
+        "private" => AddressChoice::Private,
+        _ => AddressChoice::Auto,
+    };
+    let runtime_folder = input.environment.and_then(|environment| environment.variable("XDG_RUNTIME_DIR"));
+    Ssh { user, address, runtime_folder: runtime_folder.map(str::to_owned) }
 }
 
 /// Rejects names that `ssh` would take for an option.

@@ -19,6 +19,7 @@ use super::structure;
 use crate::cloud::digitalocean::ApiUrl;
 use crate::column::Column;
 use crate::keymap::Keymap;
+use crate::ssh::Ssh;
 use crate::suggest::did_you_mean;
 
 pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
@@ -42,8 +43,8 @@ pub struct Config {
     pub colors: String,
     /// Whether the terminal interface reacts to the mouse.
     pub mouse: bool,
-    /// The user for SSH sessions.
-    pub ssh_user: String,
+    /// How droplets are reached.
+    pub ssh: Ssh,
     /// Whether operations are recorded for `dropscale history`.
     pub journal: bool,
     /// Who is notified of problems.

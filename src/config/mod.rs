@@ -18,6 +18,7 @@ mod flags;
 mod global;
 mod input;
 mod load;
+mod logs;
 mod moment;
 mod new_cluster;
 mod notify;

@@ -26,6 +26,11 @@ pub enum KeyAction {
     Copy,
     Export,
     Ssh,
+    /// Opens or closes the logs of what the page shows.
+    Logs,
+    OnlyErrors,
+    /// Chooses the droplet of the log page.
+    LogDroplet,
     Up,
     Down,
     Left,
@@ -41,6 +46,7 @@ pub enum KeyAction {
     MoreLoad,
     LessLoad,
     CrashDroplet,
+    BreakDroplet,
     ToggleOutage,
     /// Releases a version that works, or one that does not.
     Release {

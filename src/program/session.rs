@@ -12,7 +12,7 @@ use super::json::SCALE_GO_METRICS;
 use super::request_cache::RequestCache;
 use crate::cli::Global;
 use crate::cloud::digitalocean::{Client, ClientOptions, TokenSource};
-use crate::cluster::{ClusterSpec, Nonce};
+use crate::cluster::{ClusterSpec, Metric, Nonce, Observation};
 use crate::config::{self, Config, Environment, Flags};
 use crate::journal::{Author, JournalWriter};
 use crate::observe::{MetricSelection, Observer};
@@ -94,6 +94,13 @@ impl Session {
     #[must_use]
     pub fn observer(&self) -> Observer<Client> {
         Observer::new(Arc::clone(&self.client), Arc::clone(self.spec()), MetricSelection::default())
+    }
+
+    /// Reads the selected cluster with what tells sick droplets from others.
+    pub async fn observe_symptoms(&self) -> Result<Observation, Failure> {
+        let selection =
+            MetricSelection { essential: vec![Metric::Cpu], shown: vec![Metric::Memory], ..MetricSelection::default() };
+        Ok(Observer::new(Arc::clone(&self.client), Arc::clone(self.spec()), selection).observe().await?)
     }
 
     /// Returns a controller for the selected cluster.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::cluster::{CloneSpec, ClusterSpec, Metric, Timing};
+use crate::cluster::{CloneSpec, ClusterSpec, LogSource, Metric, Timing};
 use crate::policy::Policy;
 
 pub fn spec() -> ClusterSpec {
@@ -15,6 +15,7 @@ pub fn spec() -> ClusterSpec {
         clone_prefix: "web".to_owned(),
         load_balancer: "web-lb".to_owned(),
         clone: CloneSpec::default(),
+        logs: LogSource::default(),
         protect: Vec::new(),
         timing: Timing::default(),
     }

@@ -43,6 +43,10 @@ pub fn to_invoice_item(charge: world::Charge) -> InvoiceItem {
     InvoiceItem { droplet: droplet.map(DropletId), uuid, description, amount, until }
 }
 
+fn to_address((ip, public): (String, bool)) -> Address {
+    Address { ip, public, netmask: (!public).then_some(droplet::NETMASK) }
+}
+
 pub fn to_droplet(droplet: &droplet::Droplet, world: &World) -> Droplet {
     Droplet {
         id: DropletId(droplet.id),
@@ -59,7 +63,7 @@ pub fn to_droplet(droplet: &droplet::Droplet, world: &World) -> Droplet {
         image: Some(to_image(&world.droplet_image(droplet))),
         vpc: Some(droplet.vpc.clone()),
         tags: droplet.tags.iter().cloned().collect(),
-        addresses: droplet.addresses().into_iter().map(|(ip, public)| Address { ip, public }).collect(),
+        addresses: droplet.addresses().into_iter().map(to_address).collect(),
         features: droplet.features().iter().map(|feature| (*feature).to_owned()).collect(),
     }
 }

@@ -1,12 +1,16 @@
 //! Droplets.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::net::Ipv4Addr;
 
 use super::machine::Machine;
 use super::size::Size;
 
 /// The project of new droplets.
 pub const DEFAULT_PROJECT: &str = "9cc10173-e9ea-4176-9dbc-a4cee4c4ff30";
+
+/// The mask of all IPv4 subnets.
+pub const NETMASK: Ipv4Addr = Ipv4Addr::new(255, 255, 240, 0);
 
 /// The state of a droplet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

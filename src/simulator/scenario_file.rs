@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::{Scenario, size};
-use crate::cluster::{CloneSpec, ClusterSpec, Timing};
+use crate::cluster::{CloneSpec, ClusterSpec, LogSource, Timing};
 
 /// An error in a scenario.
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +56,7 @@ impl Scenario {
             clone_prefix: self.cluster.prefix.clone(),
             load_balancer: self.load_balancer.name.clone(),
             clone: CloneSpec::default(),
+            logs: LogSource::default(),
             protect: Vec::new(),
             timing: Timing::default(),
         }

@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::mem;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -19,17 +18,20 @@ use super::mouse::Pointer;
 use super::overlays::{
     Confirm, Help, LimitsDialog, Question, choose_copy, choose_export, confirm, edit_request, palette,
 };
-use super::pages::{self, Dashboard};
-use super::view::{Context, Effect, Hint, Settings, Target, Targets, Task, View};
-use super::widgets::public_address;
+use super::pages::{self, Dashboard, LogsPage};
+use super::view::{Context, Effect, Hint, LogScope, Settings, Target, Targets, Task, View};
 use crate::cluster::{DropletId, Role, format_duration};
 use crate::keymap::{KeyAction, KeyContext};
+use crate::logs::LogBatch;
 use crate::scaling::{Change, Deployment, Level, OperationKind};
 use crate::text::clean;
 use crate::worker::{AppState, ClusterState, Command, EventKind};
 
 /// How long a message stays.
 const TOAST_DURATION: Duration = Duration::from_secs(6);
+
+/// The name of the log page. At most one is open.
+const LOGS: &str = "logs";
 
 /// What all views see.
 struct AppShared {
@@ -70,6 +72,7 @@ pub struct App {
     is_too_small: bool,
     /// The droplet whose details the worker fetches, with its cluster.
     inspected: Option<(usize, DropletId)>,
+    reads_logs: bool,
     tasks: Vec<Task>,
 }
 
@@ -98,6 +101,7 @@ impl App {
             demo: Demo::default(),
             is_too_small: false,
             inspected: None,
+            reads_logs: false,
             tasks: Vec::new(),
         };
         app.update_time();
@@ -227,6 +231,9 @@ impl App {
     /// Returns what the event loop has to do.
     pub fn take_tasks(&mut self) -> Vec<Task> {
         self.inspect_droplet();
+        if self.pages.iter().all(|page| page.name != LOGS) && mem::take(&mut self.reads_logs) {
+            self.tasks.push(Task::ReadLogs(None));
+        }
         mem::take(&mut self.tasks)
     }
 
@@ -322,6 +329,10 @@ impl App {
                 None => vec![Effect::Toast(Level::Info, "There is nothing to save here yet".to_owned())],
             },
             KeyAction::Ssh => vec![open_ssh(&context, page.view.droplet())],
+            KeyAction::Logs => vec![Effect::ShowLogs(page.view.log_scope(&context))],
+            KeyAction::OnlyErrors | KeyAction::LogDroplet => {
+                vec![Effect::Press(KeyAction::Logs), Effect::Press(action)]
+            }
             KeyAction::Refresh => {
                 vec![Command::Refresh { cluster }.into(), Effect::Toast(Level::Info, "Refreshing …".to_owned())]
             }
@@ -361,6 +372,7 @@ impl App {
         for effect in effects {
             match effect {
                 Effect::Open(view) => self.pages.push(Page { name: "", view, filter: String::new() }),
+                Effect::ShowLogs(scope) => self.show_logs(scope),
                 Effect::Show(view) => self.overlay = Some(view),
                 Effect::Close => {
                     if self.overlay.take().is_none() && self.pages.len() > 1 {
@@ -385,6 +397,26 @@ impl App {
                 Effect::Toast(level, text) => self.toast(level, text),
                 Effect::Run(task) => self.tasks.push(task),
             }
+        }
+    }
+
+    fn show_logs(&mut self, scope: LogScope) {
+        // The page has a pause of its own.
+        if self.is_paused {
+            self.set_paused(false);
+        }
+        let filter = self.pages.pop_if(|page| page.name == LOGS).map(|page| page.filter).unwrap_or_default();
+        self.pages.retain(|page| page.name != LOGS);
+        let (view, request) = LogsPage::open(scope, &self.context());
+        self.pages.push(Page { name: LOGS, view: Box::new(view), filter });
+        self.tasks.push(Task::ReadLogs(Some(request)));
+        self.reads_logs = true;
+    }
+
+    /// Passes logs to their page.
+    pub fn add_logs(&mut self, batch: LogBatch) {
+        if let Some(page) = self.pages.iter_mut().find(|page| page.name == LOGS) {
+            page.view.add_logs(batch);
         }
     }
 
@@ -474,13 +506,10 @@ fn next_range(current: Duration, is_longer: bool) -> Vec<Effect> {
 }
 
 fn open_ssh(context: &Context, droplet: Option<DropletId>) -> Effect {
-    let member = droplet.and_then(|id| context.cluster.observation.as_ref()?.member(id));
-    let address: Option<IpAddr> = member.and_then(public_address).and_then(|address| address.parse().ok());
     let explain = |text: &str| Effect::Toast(Level::Info, text.to_owned());
-    match (member, address) {
+    match droplet.and_then(|id| context.cluster.observation.as_ref()?.droplet(id)) {
         _ if context.state.demo => explain("The demo's droplets have no SSH server"),
-        (None, _) => explain("Select a droplet first"),
-        (_, None) => explain("This droplet has no public IP address"),
-        (_, Some(address)) => Task::Ssh(address).into(),
+        None => explain("Select a droplet first"),
+        Some(droplet) => Task::Ssh(Box::new(droplet.clone())).into(),
     }
 }

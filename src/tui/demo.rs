@@ -48,10 +48,14 @@ impl App {
                 };
                 (DemoCommand::Outage(self.demo.has_outage), text.to_owned())
             }
-            KeyAction::CrashDroplet => {
+            KeyAction::CrashDroplet | KeyAction::BreakDroplet => {
                 let observation = self.context().cluster.observation.clone();
                 let selected = droplet.and_then(|id| observation.as_ref()?.droplet(id).cloned());
                 match selected.filter(|droplet| droplet.status != DropletStatus::Off) {
+                    Some(droplet) if action == KeyAction::BreakDroplet => (
+                        DemoCommand::BreakDroplet(droplet.id),
+                        format!("{} is failing. Press T for the logs", droplet.name),
+                    ),
                     Some(droplet) => (DemoCommand::KillDroplet(droplet.id), format!("{} has crashed", droplet.name)),
                     None => return vec![Effect::Toast(Level::Info, "Select a running droplet first".to_owned())],
                 }

@@ -8,12 +8,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crossterm::event::Event;
+use futures::future::OptionFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
+use super::log_feed::{self, LogRequest};
 use super::terminal::{self, Control, TerminalSession, Tty, TuiError};
 use super::view::Task;
 use super::{App, Options, export};
+use crate::cluster::Droplet;
+use crate::logs::LogBatch;
 use crate::scaling::Level;
 use crate::worker::{AppState, Command};
 
@@ -72,6 +76,7 @@ struct EventLoop {
     /// The folder for saved files.
     folder: PathBuf,
     saved: (mpsc::Sender<Saved>, mpsc::Receiver<Saved>),
+    logs: Option<mpsc::Receiver<LogBatch>>,
     /// Whether the shell has the terminal.
     is_suspended: bool,
     needs_redraw: bool,
@@ -94,6 +99,7 @@ impl EventLoop {
             options,
             folder: std::env::current_dir().unwrap_or_default(),
             saved: mpsc::channel(1),
+            logs: None,
             is_suspended: false,
             needs_redraw: true,
         }
@@ -158,6 +164,10 @@ impl EventLoop {
                     }
                     self.needs_redraw = true;
                 }
+                Some(Some(batch)) = OptionFuture::from(self.logs.as_mut().map(mpsc::Receiver::recv)) => {
+                    self.app.add_logs(batch);
+                    self.needs_redraw = true;
+                }
                 () = sleep(redraw_after) => self.needs_redraw = true,
             }
         }
@@ -212,9 +222,10 @@ impl EventLoop {
                     self.app.toast(Level::Info, "There is no shell to return to");
                     Ok(())
                 }
-                Task::Ssh(address) => {
-                    let user = self.options.borrow().ssh_user.clone();
-                    self.session.run_ssh(&format!("{user}@{address}"))
+                Task::Ssh(droplet) => self.open_shell(&droplet),
+                Task::ReadLogs(request) => {
+                    self.logs = request.and_then(|request| self.read_logs(request));
+                    Ok(())
                 }
             };
             if result.is_err() {
@@ -222,6 +233,22 @@ impl EventLoop {
             }
         }
         None
+    }
+
+    fn open_shell(&mut self, droplet: &Droplet) -> io::Result<()> {
+        let ssh = self.options.borrow().ssh.clone();
+        match ssh.shell(droplet) {
+            Ok(command) => self.session.run_ssh(command)?,
+            Err(error) => self.app.toast(Level::Warning, format!("{}: {error}", droplet.name)),
+        }
+        Ok(())
+    }
+
+    fn read_logs(&mut self, request: LogRequest) -> Option<mpsc::Receiver<LogBatch>> {
+        let options = self.options.borrow();
+        let reader = options.demo_logs.clone().unwrap_or_else(|| Arc::new(options.ssh.clone()));
+        let logs = log_feed::start(reader, request, self.state.clone());
+        logs.inspect_err(|error| self.app.toast(Level::Error, format!("Cannot read logs: {error}"))).ok()
     }
 
     /// Writes a file on another thread, so that a slow disk stops nothing.

@@ -2,7 +2,7 @@
 //!
 //! `app` holds the open pages and the overlay in front of them. Each page in `pages` and each overlay in `overlays` is a
 //! `view::View` with its own state, keys and drawing. `widgets` has what they share, `theme` the colours, and `frame` the rows
-//! around a page. `event_loop` connects the app to the terminal and the worker, and `terminal` writes each frame at once and
+//! around a page. `event_loop` connects the app to the terminal, the worker and `log_feed`, and `terminal` writes each frame at once and
 //! always restores the terminal.
 
 mod app;
@@ -14,6 +14,7 @@ mod export;
 pub mod fixtures;
 mod format;
 mod frame;
+mod log_feed;
 mod mouse;
 mod options;
 mod overlays;
@@ -29,6 +30,7 @@ pub use crate::keymap::Keymap;
 pub use app::App;
 pub use demo::DemoVersions;
 pub use event_loop::{TuiExit, run};
+pub use log_feed::LogRequest;
 pub use options::{Options, cluster_flag, is_utf8};
 pub use terminal::TuiError;
 pub use theme::{Colors, Theme, ThemeError};

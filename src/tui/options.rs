@@ -12,6 +12,8 @@ use super::{Colors, Theme};
 use crate::cloud::{Clock, SystemClock};
 use crate::column::Column;
 use crate::keymap::Keymap;
+use crate::logs::LogReader;
+use crate::ssh::Ssh;
 use crate::worker::{AppState, ClusterState};
 
 /// The options of the interface.
@@ -39,8 +41,10 @@ pub struct Options {
     pub zone: TimeZone,
     /// The local clock. The worker reports how far it differs from the server's.
     pub clock: Arc<dyn Clock>,
-    /// The user for SSH sessions.
-    pub ssh_user: String,
+    /// How droplets are reached.
+    pub ssh: Ssh,
+    /// The logs of the demo, whose droplets have no SSH server.
+    pub demo_logs: Option<Arc<dyn LogReader>>,
     /// The snapshots that the demo can release.
     pub demo_versions: DemoVersions,
     /// The flags of this program that suggested commands repeat, each after a space.
@@ -69,7 +73,8 @@ impl Options {
             range: Duration::from_secs(3600),
             zone: TimeZone::system(),
             clock: Arc::new(SystemClock),
-            ssh_user: "root".to_owned(),
+            ssh: Ssh::default(),
+            demo_logs: None,
             demo_versions: DemoVersions::default(),
             command_flags: String::new(),
         }

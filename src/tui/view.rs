@@ -2,7 +2,6 @@
 //! everything else through a [`Context`], and changes it through [`Effect`]s.
 
 use std::cell::RefCell;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -11,11 +10,13 @@ use ratatui::layout::{Position, Rect};
 use tui_input::InputRequest;
 
 use super::export::Records;
+use super::log_feed::LogRequest;
 use super::options::cluster_flag;
 use super::{Options, Theme};
-use crate::cluster::{DropletId, Metric};
+use crate::cluster::{Droplet, DropletId, Metric};
 use crate::column::{self, Column};
 use crate::keymap::{KeyAction, KeyContext};
+use crate::logs::LogBatch;
 use crate::scaling::Level;
 use crate::text::add_flags;
 use crate::worker::{AppState, ClusterState, Command};
@@ -60,6 +61,14 @@ pub trait View {
     fn inspected_droplet(&self) -> Option<DropletId> {
         None
     }
+
+    /// The logs that belong to what it shows.
+    fn log_scope(&self, _context: &Context) -> LogScope {
+        LogScope { droplet: self.droplet(), ..LogScope::default() }
+    }
+
+    /// Receives the logs that were read for it.
+    fn add_logs(&mut self, _batch: LogBatch) {}
 
     /// The texts that can be copied, each with a label.
     fn copy(&self, _context: &Context) -> Vec<(&'static str, String)> {
@@ -171,10 +180,23 @@ impl Settings {
     }
 }
 
+/// What the log page shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct LogScope {
+    /// The droplet, or `None` for all.
+    pub droplet: Option<DropletId>,
+    /// The moment at which the lines end, or `None` to follow new ones.
+    pub moment: Option<Timestamp>,
+    /// Whether other lines are hidden.
+    pub has_only_errors: bool,
+}
+
 /// A change that a view asks for.
 pub enum Effect {
     /// Opens a page.
     Open(Box<dyn View>),
+    /// Opens the log page, or changes what it shows.
+    ShowLogs(LogScope),
     /// Shows an overlay.
     Show(Box<dyn View>),
     /// Closes the overlay, or the page if there is none.
@@ -212,7 +234,9 @@ pub enum Task {
         text: String,
     },
     /// Opens an SSH session.
-    Ssh(IpAddr),
+    Ssh(Box<Droplet>),
+    /// Reads these logs from now on, or none.
+    ReadLogs(Option<LogRequest>),
     /// Redraws the screen.
     Redraw,
     /// Suspends the program.

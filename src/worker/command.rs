@@ -72,6 +72,8 @@ pub enum DemoCommand {
     Load(f64),
     /// Powers a droplet off, like a crash.
     KillDroplet(DropletId),
+    /// Lets the application on a droplet fail.
+    BreakDroplet(DropletId),
     /// Starts or ends an outage of the API.
     Outage(bool),
 }

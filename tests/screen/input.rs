@@ -133,7 +133,7 @@ fn the_address_is_copied_and_pages_are_saved() {
 #[test]
 fn ssh_opens_a_session_to_the_selected_droplet() {
     let mut screen = Screen::new(Fixture::new(3));
-    assert_eq!(screen.keys("jS"), [Task::Ssh("203.0.113.11".parse().unwrap())]);
+    assert!(matches!(&screen.keys("jS")[..], [Task::Ssh(droplet)] if droplet.public_ip() == Some("203.0.113.11")));
     assert!(Screen::new(Fixture::new(3).demo()).keys("S").is_empty(), "the demo has no servers");
 }
 

@@ -7,6 +7,8 @@ use super::pty::Pty;
 /// Little traffic, and droplets that boot at once.
 const QUICK: &str = r#"
 description = "a quick one"
+# Otherwise the first sample can be older than the first health check, and autoscaling adds droplets.
+history = "1m"
 load_balancer = { healthy_after = "200ms" }
 boot = { time = "300ms", ready_after = "100ms", shutdown = "200ms" }
 metrics = { step = "1s", lag = "0s" }

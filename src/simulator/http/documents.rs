@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use crate::cloud::ActionStatus;
 use crate::cluster::Firewall;
 use crate::simulator::balancer::PROJECT;
+use crate::simulator::droplet::NETMASK;
 use crate::simulator::size::SIZES;
 use crate::simulator::world::{Charge, DISTRIBUTION, POOL_TAG};
 use crate::simulator::{Action, Balancer, Droplet, Image, Size, TEAM_ID, World};
@@ -78,7 +79,7 @@ pub fn droplet(droplet: &Droplet, world: &World) -> Value {
     let address = |(ip, is_public): (String, bool)| {
         let kind = if is_public { "public" } else { "private" };
         let gateway = ip.rsplit_once('.').map_or_else(String::new, |(net, _)| format!("{net}.1"));
-        json!({ "ip_address": ip, "netmask": "255.255.240.0", "gateway": gateway, "type": kind })
+        json!({ "ip_address": ip, "netmask": NETMASK, "gateway": gateway, "type": kind })
     };
     let (v6, v4): (Vec<_>, Vec<_>) = droplet.addresses().into_iter().partition(|(ip, _)| ip.contains(':'));
     let v4: Vec<Value> = v4.into_iter().map(address).collect();

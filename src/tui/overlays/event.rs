@@ -3,14 +3,13 @@
 use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::text::{Line, Span};
-use ratatui::widgets::{Block, Padding};
 
 use crate::cluster::DropletId;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::tui::format::date;
 use crate::tui::pages::DropletPage;
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{boxed_panel, fact, overlay_area, scrolled_text, wrap};
+use crate::tui::widgets::{fact, text_overlay};
 use crate::worker::Event;
 
 /// An event with its full text.
@@ -77,15 +76,6 @@ impl View for EventDetails {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let theme = context.theme();
-        let width = area.width.saturating_sub(4).min(84);
-        let lines = self.lines(context);
-        let rows: usize = lines.iter().map(|line| wrap(line, width.saturating_sub(4)).len()).sum();
-        let height = u16::try_from(rows + 2).unwrap_or(u16::MAX).min(area.height.saturating_sub(2));
-        let area = overlay_area(frame, context, area, (width, height));
-        let block: Block = boxed_panel(theme, "Event").padding(Padding::horizontal(1));
-        let inner = block.inner(area);
-        frame.render_widget(block, area);
-        scrolled_text(frame, inner, &lines, &mut self.scroll);
+        text_overlay(frame, area, context, "Event", &self.lines(context), &mut self.scroll);
     }
 }

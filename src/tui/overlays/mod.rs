@@ -7,6 +7,7 @@ mod filter;
 mod help;
 mod limits;
 mod list;
+mod log_line;
 
 pub use choices::{choose_columns, choose_copy, choose_export, choose_sorting, palette};
 pub use confirm::{Confirm, Question, confirm};
@@ -15,3 +16,4 @@ pub use filter::{Filter, edit_request};
 pub use help::Help;
 pub use limits::LimitsDialog;
 pub use list::{List, ListEntry};
+pub use log_line::LineDetails;

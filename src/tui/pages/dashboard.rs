@@ -13,7 +13,7 @@ use crate::cluster::{DropletId, Metric};
 use crate::keymap::KeyAction;
 use crate::tui::export::Records;
 use crate::tui::overlays::{Filter, choose_columns, choose_sorting};
-use crate::tui::view::{Context, Effect, Hint, Target, View};
+use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{Autoscaler, Charts, DropletTable, RowSelection, droplet_records, panel, value, wrap};
 
 /// From this size on, the events are beside the droplets.
@@ -109,6 +109,7 @@ impl View for Dashboard {
                 (KeyAction::Filter, "filter"),
                 (KeyAction::Sort, "sort"),
                 (KeyAction::Ssh, "ssh"),
+                (KeyAction::Logs, "logs"),
             ]
         } else {
             let auto = if context.cluster.auto { "stop auto" } else { "start auto" };
@@ -118,6 +119,7 @@ impl View for Dashboard {
                 (KeyAction::ToggleAuto, auto),
                 (KeyAction::Page("why"), "why"),
                 (KeyAction::Page("events"), "events"),
+                (KeyAction::Logs, "logs"),
                 (KeyAction::Page("droplets"), "droplets"),
                 (KeyAction::Page("chart"), "chart"),
                 (KeyAction::ShorterRange, ""),
@@ -150,6 +152,10 @@ impl View for Dashboard {
 
     fn droplet(&self) -> Option<DropletId> {
         self.selection.id().map(DropletId)
+    }
+
+    fn log_scope(&self, _context: &Context) -> LogScope {
+        LogScope { droplet: self.droplet().filter(|_| self.is_list), ..LogScope::default() }
     }
 
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {

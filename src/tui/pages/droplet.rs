@@ -169,7 +169,11 @@ impl View for DropletPage {
         let changes = OperationKind::ALL.into_iter().filter(is_possible);
         let changes = changes.map(|kind| (KeyAction::Operate(kind.key), kind.button));
         let others = [(KeyAction::Copy, "copy"), (KeyAction::ShorterRange, ""), (KeyAction::LongerRange, "time range")];
-        [(KeyAction::Back, "back"), (KeyAction::Ssh, "ssh")].into_iter().chain(changes).chain(others).collect()
+        [(KeyAction::Back, "back"), (KeyAction::Ssh, "ssh"), (KeyAction::Logs, "logs")]
+            .into_iter()
+            .chain(changes)
+            .chain(others)
+            .collect()
     }
 
     fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {

@@ -15,7 +15,7 @@ use crate::policy::ScalingAction;
 use crate::tui::export::Records;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::overlays::{EventDetails, Filter};
-use crate::tui::view::{Context, Effect, Hint, Target, View};
+use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{Charts, RowSelection, TimeCursor, panel, scrollbar, value};
 use crate::worker::{Event, EventKind};
 
@@ -108,6 +108,7 @@ impl View for EventsPage {
         vec![
             (KeyAction::Back, "back"),
             (KeyAction::Open, "details"),
+            (KeyAction::Logs, "logs"),
             (KeyAction::Left, "cursor"),
             (KeyAction::ShorterRange, ""),
             (KeyAction::LongerRange, "time range"),
@@ -148,6 +149,14 @@ impl View for EventsPage {
                 Vec::new()
             }
             _ => Vec::new(),
+        }
+    }
+
+    fn log_scope(&self, context: &Context) -> LogScope {
+        // The cursor can also be between two events.
+        match self.selected(context).filter(|event| self.cursor.at.is_none_or(|at| at == event.at)) {
+            Some(event) => LogScope { droplet: event.kind.droplet(), moment: Some(event.at), ..LogScope::default() },
+            None => LogScope { moment: self.cursor.at, ..LogScope::default() },
         }
     }
 

@@ -5,11 +5,13 @@ mod clusters;
 mod dashboard;
 mod droplet;
 mod events;
+mod logs;
 mod release;
 mod why;
 
 pub use dashboard::Dashboard;
 pub use droplet::DropletPage;
+pub use logs::LogsPage;
 
 use super::view::{Context, View};
 

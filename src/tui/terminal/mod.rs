@@ -22,7 +22,7 @@ pub use signals::{
 };
 pub use tty::{TerminalOutput, Tty};
 
-use crate::cloud::TOKEN_VARIABLES;
+use crate::ssh::SSH_FAILED;
 
 /// An error that prevents or ends the interface.
 #[derive(Debug, thiserror::Error)]
@@ -50,9 +50,6 @@ pub struct TerminalSession {
     terminal: Terminal<Screen<Arc<Tty>>>,
     panics: Panics,
 }
-
-/// The exit code of `ssh` if the connection failed. Others are those of the remote command.
-const SSH_FAILED: i32 = 255;
 
 /// The panics of other threads.
 type Panics = Arc<Mutex<Vec<String>>>;
@@ -97,15 +94,10 @@ impl TerminalSession {
         self.repaint()
     }
 
-    /// Restores the terminal, runs `ssh` without the API token, and takes the terminal over again. The worker continues meanwhile.
+    /// Restores the terminal, runs `ssh`, and takes the terminal over again. The worker continues meanwhile.
     /// An error means that the terminal is gone; a failure of `ssh` stays on the screen until Enter is pressed.
-    pub fn run_ssh(&mut self, destination: &str) -> io::Result<()> {
+    pub fn run_ssh(&mut self, mut command: Command) -> io::Result<()> {
         self.suspend();
-        let mut command = Command::new("ssh");
-        command.arg(destination);
-        for name in TOKEN_VARIABLES {
-            command.env_remove(name);
-        }
         let result = self.tty.lend(|| command.status());
         let failure = match result {
             Ok(status) if status.code() == Some(SSH_FAILED) => Some("ssh failed".to_owned()),

@@ -12,6 +12,7 @@ use super::{Period, RunningOperation, Value, end_with, panel, value};
 use crate::cluster::{Busy, Member, Metric, Scope};
 use crate::policy::ScalingAction;
 use crate::policy::target::droplets_at_target;
+use crate::tui::Theme;
 use crate::tui::format::UNKNOWN;
 use crate::tui::status::stale_for;
 use crate::tui::theme::MetricLimits;
@@ -30,6 +31,7 @@ pub struct Charts<'a> {
     /// The time whose values are shown instead of the current ones.
     cursor: Option<Timestamp>,
     has_times: bool,
+    ends_now: bool,
 }
 
 /// The heading of a chart.
@@ -44,7 +46,14 @@ impl<'a> Charts<'a> {
     /// Charts without a cursor.
     #[must_use]
     pub fn new(context: &'a Context<'a>) -> Self {
-        Self { context, period: Period::new(context), cursor: None, has_times: true }
+        let ends_now = stale_for(context.cluster, context.now).is_none();
+        Self { context, period: Period::new(context), cursor: None, has_times: true, ends_now }
+    }
+
+    /// Shows this period instead of that of the metrics.
+    #[must_use]
+    pub fn over(self, period: Period) -> Self {
+        Self { period, ends_now: false, ..self }
     }
 
     /// Shows the values at this time.
@@ -153,6 +162,20 @@ impl<'a> Charts<'a> {
         self.draw(frame, area, heading, plot)
     }
 
+    /// Draws the number of errors that `count` returns for the end of each column.
+    pub fn errors(&self, frame: &mut Frame, area: Rect, name: &str, count: impl Fn(Timestamp) -> Option<f64>) {
+        let (theme, columns) = (self.context.theme(), columns(area));
+        let ends = (1..=columns).map(|next| self.period.start_of(next, columns).unwrap_or(self.period.end));
+        let line: Vec<Option<f64>> = ends.map(&count).collect();
+        let value = count(self.period.end).map_or(UNKNOWN.to_owned(), |count| count.to_string()).bold();
+        let style = |count| if count > 0.0 { theme.error } else { theme.calm };
+        // A single error must not fill the chart.
+        let top = round_up(Plot::highest(&line).max(5.0));
+        let theme = &Theme { calm: theme.error, ..*theme };
+        let plot = Plot { line: &line, compared: None, top, guides: &[], marks: &[], style: &style, theme };
+        self.draw(frame, area, Heading { name, value, note: Line::default() }, plot);
+    }
+
     /// Returns how many droplets would have kept the metrics at their targets.
     fn needed(&self, serving: &[Option<f64>]) -> Vec<Option<f64>> {
         let policy = &self.context.cluster.policy;
@@ -237,7 +260,7 @@ impl<'a> Charts<'a> {
             Rect { x: x.clamp(area.x, area.right() - width.min(area.width)), width: width.min(area.width), ..area }
         };
         let mut used = Vec::new();
-        if stale_for(self.context.cluster, self.context.now).is_none() {
+        if self.ends_now {
             used.push(place(columns, 6));
             frame.render_widget(Line::styled("now", self.context.theme().label).right_aligned(), used[0]);
         }

@@ -11,10 +11,9 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Sparkline, SparklineBar};
 use serde_json::json;
 
-use super::outliers::{Oddity, Outliers};
 use super::plot::Plot;
 use super::{Period, RowSelection, Value, end_with, panel, scrollbar, value};
-use crate::cluster::{Busy, Health, Member, Metric, Scope, Unit, dollars, elapsed};
+use crate::cluster::{Busy, Health, Member, Metric, Oddity, Outliers, Scope, Unit, dollars, elapsed};
 use crate::column::Column;
 use crate::scaling::Level;
 use crate::text::contains_ignoring_case;

@@ -4,7 +4,6 @@ mod autoscaler;
 mod charts;
 mod cursor;
 mod droplets;
-mod outliers;
 mod period;
 mod plot;
 mod progress;
@@ -15,7 +14,9 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Rect};
 use ratatui::style::{Color, Modifier, Style, Stylize};
 use ratatui::text::{Line, Span};
-use ratatui::widgets::{Block, BorderType, Borders, Clear, Paragraph, Scrollbar, ScrollbarOrientation, ScrollbarState};
+use ratatui::widgets::{
+    Block, BorderType, Borders, Clear, Padding, Paragraph, Scrollbar, ScrollbarOrientation, ScrollbarState,
+};
 use unicode_width::UnicodeWidthStr;
 
 pub use autoscaler::Autoscaler;
@@ -72,6 +73,19 @@ pub fn overlay_area(frame: &mut Frame, context: &Context, area: Rect, (width, he
     frame.render_widget(Clear, area);
     context.target(area, Target::Nothing);
     area
+}
+
+/// Draws a text in a frame in front of the page.
+pub fn text_overlay(frame: &mut Frame, area: Rect, context: &Context, title: &str, lines: &[Line], scroll: &mut u16) {
+    let width = area.width.saturating_sub(4).min(84);
+    let rows: usize = lines.iter().map(|line| wrap(line, width.saturating_sub(4)).len()).sum();
+    let height = u16::try_from(rows + 2).unwrap_or(u16::MAX).min(area.height.saturating_sub(2));
+    let area = overlay_area(frame, context, area, (width, height));
+    let block = boxed_panel(context.theme(), title).padding(Padding::horizontal(1));
+    let inner = block.inner(area);
+    frame.render_widget(block, area);
+    let total = scrolled_text(frame, inner, lines, scroll);
+    scrollbar(frame, context.theme(), inner, usize::from(*scroll), inner.height.into(), total);
 }
 
 /// Draws wrapped lines from `scroll` on, which is reduced to the last possible value. Returns their total number.

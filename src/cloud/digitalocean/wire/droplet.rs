@@ -1,5 +1,7 @@
 //! Droplets.
 
+use std::net::Ipv4Addr;
+
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
@@ -58,6 +60,15 @@ struct Network {
     ip_address: String,
     #[serde(default, rename = "type", deserialize_with = "optional")]
     kind: String,
+    #[serde(default, deserialize_with = "optional")]
+    netmask: Option<Ipv4Addr>,
+}
+
+impl From<Network> for Address {
+    fn from(network: Network) -> Self {
+        let public = network.kind == "public";
+        Self { ip: network.ip_address, public, netmask: network.netmask.filter(|_| !public) }
+    }
 }
 
 /// The size as it is sold today. The droplet's own values may be those of an older edition.
@@ -106,7 +117,7 @@ impl TryFrom<Droplet> for cluster::Droplet {
             image: serde_json::from_value::<Image>(wire.image).ok().and_then(|image| image.try_into().ok()),
             vpc: wire.vpc_uuid.filter(|vpc| !vpc.is_empty()),
             tags: wire.tags,
-            addresses: networks.map(|n| Address { public: n.kind == "public", ip: n.ip_address }).collect(),
+            addresses: networks.map(Address::from).collect(),
             features: wire.features,
         })
     }

@@ -1,11 +1,12 @@
 //! Which droplets differ from the others, so that the sick one of hundreds is at the top.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::cluster::{DropletId, Member, Metric, elapsed, format_duration};
+use super::{DropletId, Health, Member, Metric, elapsed, format_duration};
 
 /// With fewer droplets, none of them is usual.
 const MIN_DROPLETS: usize = 5;
@@ -29,6 +30,27 @@ pub enum Oddity {
     Far(Metric, f64, f64),
 }
 
+/// What is wrong with a droplet.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Symptom {
+    /// It fails its health check.
+    Unhealthy,
+    /// It differs from the others.
+    Odd(Oddity),
+    /// It gets no requests.
+    Detached,
+}
+
+impl fmt::Display for Symptom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unhealthy => f.write_str("it fails its health check"),
+            Self::Odd(oddity) => f.write_str(&oddity.text()),
+            Self::Detached => f.write_str("it is not behind the load balancer"),
+        }
+    }
+}
+
 impl Outliers {
     /// Compares the droplets at this time.
     #[must_use]
@@ -50,6 +72,31 @@ impl Outliers {
     #[must_use]
     pub fn find(&self, member: &Member) -> Option<Oddity> {
         self.0.get(&member.droplet.id).copied()
+    }
+
+    /// Returns the worst that is known about a droplet.
+    #[must_use]
+    pub fn symptom(&self, member: &Member) -> Option<Symptom> {
+        match member.health {
+            _ if member.is_unfinished() => None,
+            _ if !member.attached => Some(Symptom::Detached),
+            Health::Unhealthy => Some(Symptom::Unhealthy),
+            _ => self.find(member).map(Symptom::Odd),
+        }
+    }
+
+    /// Sorts droplets by their symptoms. Those without any keep their order, so that a choice of them rarely changes.
+    #[must_use]
+    pub fn sickest_first<'a>(&self, members: &'a [Member]) -> Vec<&'a Member> {
+        let mut members: Vec<&Member> = members.iter().collect();
+        members.sort_by_cached_key(|member| match self.symptom(member) {
+            Some(Symptom::Unhealthy) => 0,
+            Some(Symptom::Odd(Oddity::Far(_, value, median))) if value > median => 1,
+            Some(Symptom::Odd(_)) => 2,
+            Some(Symptom::Detached) => 3,
+            None => 4,
+        });
+        members
     }
 
     /// Returns true if no droplet stands out.
@@ -138,6 +185,14 @@ mod tests {
         assert_eq!((&found[..5], found[5].as_deref()), (&expected[..], Some("CPU 9%, others 50%")));
         assert_eq!(odd(&members(&[45.0, 50.0, 97.0])), [None, None, None], "three droplets have no usual value");
         assert_eq!(odd(&members(&[10.0, 30.0, 50.0, 70.0, 90.0])), vec![None; 5], "all of them differ");
+    }
+
+    #[test]
+    fn the_sickest_droplet_comes_first() {
+        let mut members = members(&[45.0, 50.0, 9.0, 97.0, 48.0, 52.0]);
+        (members[1].attached, members[5].health) = (false, Health::Unhealthy);
+        let sorted = Outliers::new(&members, Timestamp::UNIX_EPOCH, STALE_AFTER).sickest_first(&members);
+        assert_eq!(sorted.iter().map(|member| member.droplet.id.0).collect::<Vec<_>>(), [5, 3, 2, 1, 0, 4]);
     }
 
     #[test]

@@ -1,0 +1,163 @@
+//! `logs`: prints the logs of all droplets as one.
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::sync::Arc;
+
+use futures::stream::{self, Stream, StreamExt};
+use serde_json::json;
+use tokio::time::sleep;
+
+use super::find::DropletChoice;
+use crate::cli::{LogsArgs, OutputFormat};
+use crate::cloud::Cloud;
+use crate::cluster::{Droplet, DropletId, LogSource, Observation, Outliers};
+use crate::logs::{Collector, LogBatch, LogEnd, LogLine, LogNotice, LogQuery, MAX_DROPLETS, Severity};
+use crate::policy::Refusal;
+use crate::program::console::{Console, Ink};
+use crate::program::exit::{Exit, Failure};
+use crate::program::session::Session;
+use crate::worker::Outage;
+
+/// The most lines from the past, of all droplets together.
+const MAX_PAST_LINES: usize = 100_000;
+const MAX_PAST_LINES_WHEN_FOLLOWING: usize = 10_000;
+
+const REMOVED: &str = "The logs of removed droplets are gone";
+
+/// Runs the command.
+pub async fn run(args: &LogsArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+    // Nobody knows what a command does, so the rules of `run` apply to it.
+    if let Some(refusal) = args.command.as_ref().and(Refusal::from_flags(session.config.read_only, session.dry_run)) {
+        return Err(refusal.into());
+    }
+    let mut observation = DropletChoice::read_cluster(&args.on, session).await?;
+    if observation.count() > MAX_DROPLETS && args.on.is_empty() {
+        observation = session.observe_symptoms().await?;
+    }
+    let mut choice = DropletChoice::new(&args.on, &observation).inspect_err(|_| console.note(REMOVED))?;
+    if args.command.is_some() {
+        choice = choice.without_guests(&observation, console);
+    }
+    let query = query(args, session, &observation);
+    if args.on.is_empty() && observation.last_scaled_at().is_some_and(|at| at > query.since) {
+        console.note(&format!("The cluster was scaled in this period. {REMOVED}"));
+    }
+    let outliers = Outliers::new(&observation.members, observation.at, session.policy().stale_after);
+    let mut collector = Collector::new(Arc::new(session.config.ssh.clone()), query);
+    let mut printer = LogPrinter { console, name_width: 0, failing: BTreeSet::new(), left_out: 0, is_empty: true };
+    let later = refreshes(session, &observation, console).take(if args.follow { usize::MAX } else { 0 });
+    let mut observations = pin!(stream::iter([observation]).chain(later).fuse());
+    loop {
+        tokio::select! {
+            biased;
+            Some(observation) = observations.next() => {
+                choice.add_unhealthy(&observation);
+                let members = outliers.sickest_first(&observation.members).into_iter();
+                let droplets: Vec<&Droplet> = members.filter(|m| choice.contains(m)).map(|m| &m.droplet).collect();
+                printer.name_width = droplets.iter().map(|droplet| droplet.name.len()).fold(printer.name_width, usize::max);
+                collector.set_droplets(&droplets);
+            }
+            batch = collector.next() => match batch {
+                Some(batch) => printer.print(&batch)?,
+                None => return Ok(printer.finish()),
+            },
+        }
+    }
+}
+
+fn query(args: &LogsArgs, session: &Session, observation: &Observation) -> LogQuery {
+    let source = match &args.command {
+        Some(command) => LogSource::Command(command.clone()),
+        None if !args.file.is_empty() => LogSource::Files(args.file.clone()),
+        None if !args.unit.is_empty() => LogSource::Journal(args.unit.clone()),
+        None => session.spec().logs.clone(),
+    };
+    let (end, max_past_lines) =
+        if args.follow { (LogEnd::Never, MAX_PAST_LINES_WHEN_FOLLOWING) } else { (LogEnd::Now, MAX_PAST_LINES) };
+    let since = observation.at.checked_sub(args.since).unwrap_or_default();
+    LogQuery { source, since, end, grep: args.grep.as_deref().unwrap_or_default().to_lowercase(), max_past_lines }
+}
+
+/// Returns the cluster at each refresh. While the API fails, the logs continue with the droplets that are known.
+fn refreshes<'a>(
+    session: &'a Session,
+    first: &Observation,
+    console: Console,
+) -> impl Stream<Item = Observation> + use<'a> {
+    let interval = first.refresh_interval(session.spec().timing.poll);
+    stream::unfold(session.observer(), move |mut observer| async move {
+        let (mut delay, mut outage) = (interval, Outage::default());
+        loop {
+            sleep(delay).await;
+            let error = match Box::pin(observer.observe()).await {
+                Ok(observation) => return Some((observation, observer)),
+                Err(error) => error,
+            };
+            let retry = outage.fail(&error, session.client.clock().now(), session.client.usage(), interval);
+            if retry.is_new {
+                console.warn(&format!("{}. New droplets join when the API works again", error.explain()));
+            }
+            delay = retry.delay;
+        }
+    })
+}
+
+/// Prints lines to standard output, and notices to standard error.
+struct LogPrinter {
+    console: Console,
+    name_width: usize,
+    failing: BTreeSet<DropletId>,
+    left_out: usize,
+    is_empty: bool,
+}
+
+impl LogPrinter {
+    fn print(&mut self, batch: &LogBatch) -> Result<(), Failure> {
+        if std::mem::replace(&mut self.left_out, batch.left_out) == 0 && batch.left_out > 0 {
+            let all = MAX_DROPLETS + batch.left_out;
+            self.console
+                .warn(&format!("reading {MAX_DROPLETS} of {all} droplets, the sickest first. Choose others with --on"));
+        }
+        self.is_empty &= batch.lines.is_empty();
+        batch.lines.iter().try_for_each(|line| self.print_line(line))?;
+        for (origin, notice) in &batch.notices {
+            let text = format!("{}: {notice}", origin.name);
+            if notice.is_failure() {
+                self.failing.insert(origin.id);
+                self.console.error(&text);
+            } else if *notice != LogNotice::Connected || self.failing.remove(&origin.id) {
+                self.console.note(&text);
+            }
+        }
+        Ok(())
+    }
+
+    fn print_line(&self, line: &LogLine) -> Result<(), Failure> {
+        let (LogLine { at, origin, source, severity, text }, style) = (line, self.console.style);
+        if self.console.format == OutputFormat::Json {
+            return self.console.document_line(
+                &json!({ "at": at, "droplet": origin.name, "id": origin.id, "source": source, "level": severity, "text": text }),
+            );
+        }
+        let time = style.paint(Ink::Faint, &format!("{at:.*}", if style.wide { 6 } else { 0 }));
+        let name = style.paint(Ink::Strong, &format!("{:1$}", origin.name, self.name_width));
+        let source = if source.is_empty() { String::new() } else { style.paint(Ink::Faint, &format!("{source}: ")) };
+        let text = match severity {
+            Severity::Info => text.clone(),
+            Severity::Warning => style.paint(Ink::Warning, text),
+            Severity::Error => style.paint(Ink::Bad, text),
+        };
+        self.console.print_next(&format!("{time} {name} {source}{text}\n"))
+    }
+
+    fn finish(&self) -> Exit {
+        if !self.failing.is_empty() {
+            return Exit::Failed;
+        }
+        if self.is_empty {
+            self.console.note("No lines found. Choose a longer period with --since");
+        }
+        Exit::Done
+    }
+}

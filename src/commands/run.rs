@@ -1,0 +1,147 @@
+//! `run`: runs a command on many droplets, and groups equal results.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::time::Duration;
+
+use futures::stream::{self, StreamExt};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::find::DropletChoice;
+use crate::cli::RunArgs;
+use crate::cluster::{Droplet, plural, short_list};
+use crate::policy::Refusal;
+use crate::program::console::{Console, Ink, Style};
+use crate::program::exit::{Exit, Failure};
+use crate::program::session::Session;
+use crate::program::signals::Signals;
+use crate::ssh::{RemoteResult, Ssh, SshError};
+use crate::text::escape;
+
+/// Commands that run at once. Each needs a few of the 256 files that macOS lets a process open.
+const PARALLEL_COMMANDS: usize = 50;
+
+/// How often the droplets are named that have not finished.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The largest group is only counted if it has more droplets than this.
+const MAX_NAMES: usize = 3;
+
+/// Runs the command.
+pub async fn run(args: &RunArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+    if session.config.read_only && !session.dry_run {
+        return Err(Refusal::ReadOnly.into());
+    }
+    let observation = DropletChoice::read_cluster(&args.on, session).await?;
+    let choice = DropletChoice::new(&args.on, &observation)?.without_guests(&observation, console);
+    let droplets: Vec<&Droplet> =
+        observation.members.iter().filter(|m| choice.contains(m)).map(|m| &m.droplet).collect();
+    let command = match &args.command[..] {
+        [line] => line.clone(),
+        words => shell_words::join(words),
+    };
+    if session.dry_run {
+        let planned: Vec<Value> =
+            droplets.iter().map(|droplet| json!({ "id": droplet.id, "name": droplet.name })).collect();
+        let text = || format!("Would run `{}` on {}\n", escape(&command), names(&droplets));
+        console.show(|| json!({ "success": true, "dryRun": true, "command": command, "droplets": planned }), text)?;
+        return Ok(Exit::Done);
+    }
+    let results = run_on_all(&session.config.ssh, &droplets, &command, args.timeout, console).await?;
+    let success = results.iter().all(|(_, result)| result.exit == Ok(0));
+    let document = || json!({ "success": success, "droplets": results.iter().map(to_json).collect::<Vec<_>>() });
+    console.show(document, || describe(&results, console.style))?;
+    if results.iter().any(|(_, result)| result.exit.is_ok()) {
+        let text = "New clones will not have any changes. To keep them, release a snapshot with `dropscale deploy`";
+        console.note(&session.command_flags.complete(text));
+    }
+    Ok(if success { Exit::Done } else { Exit::Failed })
+}
+
+/// Returns a result for each droplet, also after Ctrl-C.
+async fn run_on_all<'a>(
+    ssh: &Ssh,
+    droplets: &[&'a Droplet],
+    command: &str,
+    limit: Duration,
+    console: Console,
+) -> Result<Vec<(&'a Droplet, RemoteResult)>, Failure> {
+    let mut signals = Signals::listen()?;
+    let commands = droplets.iter().map(|droplet| async move { (droplet.id, ssh.run(droplet, command, limit).await) });
+    let mut running = stream::iter(commands).buffer_unordered(PARALLEL_COMMANDS);
+    let mut results = BTreeMap::new();
+    while results.len() < droplets.len() {
+        tokio::select! {
+            biased;
+            () = signals.receive() => break,
+            result = running.next() => results.extend(result),
+            () = sleep(PROGRESS_INTERVAL) => {
+                let pending: Vec<_> = droplets.iter().filter(|droplet| !results.contains_key(&droplet.id)).collect();
+                console.progress(&format!("Waiting for {}", short_list(&pending, |droplet| escape(&droplet.name))));
+            }
+        }
+    }
+    let mut result = |id| results.remove(&id).unwrap_or_else(|| SshError::Interrupted.into());
+    Ok(droplets.iter().map(|droplet| (*droplet, result(droplet.id))).collect())
+}
+
+fn to_json((droplet, result): &(&Droplet, RemoteResult)) -> Value {
+    json!({
+        "id": droplet.id,
+        "name": escape(&droplet.name),
+        "exit_code": result.exit.as_ref().ok(),
+        "error": result.exit.as_ref().err().map(ToString::to_string),
+        "stdout": result.stdout.lines().join("\n"),
+        "stderr": result.stderr.lines().join("\n"),
+        "skipped_bytes": result.stdout.skipped_bytes + result.stderr.skipped_bytes,
+    })
+}
+
+/// Lists the most common result first, and failures last.
+fn describe(results: &[(&Droplet, RemoteResult)], style: Style) -> String {
+    if results.is_empty() {
+        return "No droplet matches, so nothing was run\n".to_owned();
+    }
+    let mut groups: Vec<(&RemoteResult, Vec<&Droplet>)> = Vec::new();
+    for (droplet, result) in results {
+        match groups.iter_mut().find(|(other, _)| *other == result) {
+            Some((_, droplets)) => droplets.push(droplet),
+            None => groups.push((result, vec![droplet])),
+        }
+    }
+    groups.sort_by_key(|(result, droplets)| (result.exit != Ok(0), Reverse(droplets.len())));
+    let mut text = String::new();
+    for (index, (result, droplets)) in groups.iter().enumerate() {
+        let is_counted = index == 0 && droplets.len() > MAX_NAMES && !style.wide;
+        let label = if is_counted { plural(droplets.len(), "droplet") } else { names(droplets) };
+        let _ = writeln!(text, "{}:{}", style.paint(Ink::Strong, &label), describe_result(result, style));
+    }
+    text
+}
+
+/// Returns what follows the names: one line of output beside them, or several below.
+fn describe_result(result: &RemoteResult, style: Style) -> String {
+    let mut lines = [result.stdout.lines(), result.stderr.lines()].concat();
+    let skipped = result.stdout.skipped_bytes + result.stderr.skipped_bytes;
+    if skipped > 0 {
+        lines.push(style.paint(Ink::Warning, &format!("… skipped {}", plural(skipped, "more byte"))));
+    }
+    let failure = match &result.exit {
+        Ok(0) => None,
+        Ok(code) => Some(format!(" exit code {code}")),
+        Err(error) => Some(format!(" {error}")),
+    };
+    match (failure.map(|text| style.paint(Ink::Bad, &text)), &lines[..]) {
+        (None, []) => style.paint(Ink::Faint, " done, no output"),
+        (None, [line]) => format!(" {line}"),
+        (Some(failure), [line]) => format!("{failure}: {line}"),
+        (failure, lines) => lines.iter().fold(failure.unwrap_or_default(), |text, line| text + "\n  " + line),
+    }
+}
+
+fn names(droplets: &[&Droplet]) -> String {
+    let names: Vec<_> = droplets.iter().map(|droplet| escape(&droplet.name)).collect();
+    if names.is_empty() { "no droplet".to_owned() } else { names.join(", ") }
+}

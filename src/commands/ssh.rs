@@ -1,0 +1,42 @@
+//! `ssh`: opens a shell on a droplet.
+
+use std::os::unix::process::CommandExt;
+
+use super::find::find_member;
+use crate::cli::SshArgs;
+use crate::cluster::{Droplet, Outliers, Role};
+use crate::program::console::Console;
+use crate::program::exit::{Exit, Failure};
+use crate::program::session::Session;
+use crate::ssh::{SshError, check_reachable};
+use crate::text::escape;
+
+/// Replaces this process with `ssh`.
+pub async fn run(args: &SshArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+    let droplet = match &args.name {
+        Some(name) => find_member(&session.observer().read().await?, name, Role::Clone)?.droplet.clone(),
+        None => choose_sickest(session, console).await?,
+    };
+    let failure = |error: SshError| Failure::new(Exit::Failed, format!("{}: {error}", escape(&droplet.name)));
+    let mut command = session.config.ssh.shell(&droplet).map_err(failure)?;
+    if session.dry_run {
+        let line = format!("ssh {}", shell_words::join(command.get_args().map(|word| word.to_string_lossy())));
+        console.show(|| serde_json::json!({ "dryRun": true, "command": line }), || format!("{line}\n"))?;
+        return Ok(Exit::Done);
+    }
+    Err(failure(SshError::Start(command.exec().to_string())))
+}
+
+async fn choose_sickest(session: &Session, console: Console) -> Result<Droplet, Failure> {
+    let observation = session.observe_symptoms().await?;
+    let outliers = Outliers::new(&observation.members, observation.at, session.policy().stale_after);
+    let mut members = outliers.sickest_first(&observation.members).into_iter();
+    let member = members.find(|member| check_reachable(&member.droplet).is_ok());
+    let member = member.ok_or_else(|| Failure::new(Exit::Failed, "no droplet is running. See `dropscale status`"))?;
+    let name = escape(&member.droplet.name);
+    console.note(&match outliers.symptom(member) {
+        Some(symptom) => format!("Connecting to {name}, the sickest droplet: {symptom}"),
+        None => format!("Connecting to {name}, since no running droplet stands out"),
+    });
+    Ok(member.droplet.clone())
+}

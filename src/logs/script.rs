@@ -1,0 +1,64 @@
+//! The shell script that prints a droplet's log. Its first line is the droplet's time.
+
+use shell_words::{join, quote};
+
+use super::{LogEnd, LogQuery};
+use crate::cluster::LogSource;
+
+/// The line that says that the system's journal is not readable. `journalctl` succeeds anyway.
+pub const JOURNAL_DENIED: &str = "dropscale-journal-denied";
+
+/// The most lines of a droplet that are searched for a text or a moment.
+const MAX_SEARCHED_LINES: usize = 100_000;
+
+/// Ends the script and its children when its input closes. Without a terminal, `sshd` would let them run forever.
+const END_WITH_INPUT: &str = "exec 3<&0 </dev/null 2>&1; (cat <&3; kill -TERM -$$) >/dev/null 2>&1 &";
+
+/// Returns the command for the user's shell, which may be any shell.
+pub fn command(query: &LogQuery) -> String {
+    // One more reveals that there are too many.
+    let lines = past_lines_to_read(query) + 1;
+    let body = match &query.source {
+        LogSource::Journal(units) => journal(units, query, lines),
+        LogSource::Files(files) => {
+            let follow = if query.end == LogEnd::Never { " -F" } else { "" };
+            let files: Vec<String> = files.iter().map(|file| quote_pattern(file)).collect();
+            format!("tail -v -n {lines}{follow} -- {}", files.join(" "))
+        }
+        LogSource::Command(command) => format!("DROPSCALE_SINCE={} sh -c {}", query.since.as_second(), quote(command)),
+    };
+    format!("exec sh -c {}", quote(&format!("{END_WITH_INPUT} date '+%s %z %N'; {body}")))
+}
+
+/// Returns how many of the last lines the droplet sends.
+pub fn past_lines_to_read(query: &LogQuery) -> usize {
+    match (&query.source, query.end) {
+        (LogSource::Files(_), LogEnd::At(_)) => MAX_SEARCHED_LINES,
+        _ if query.grep.is_empty() => query.max_past_lines,
+        _ => MAX_SEARCHED_LINES,
+    }
+}
+
+/// The past is read backwards, because versions of `journalctl` disagree on what `--lines` means together with `--since`.
+fn journal(units: &[String], query: &LogQuery, lines: usize) -> String {
+    let units = join(units.iter().map(|unit| format!("--unit={unit}")));
+    let read = format!("journalctl -q --all -o json --output-fields=MESSAGE,PRIORITY,SYSLOG_IDENTIFIER {units}");
+    let (until, follow) = match query.end {
+        LogEnd::At(at) => ((at.as_second() + 1).to_string(), String::new()),
+        LogEnd::Now => ("$(($(date +%s) + 1))".to_owned(), String::new()),
+        LogEnd::Never => ("$(date +%s)".to_owned(), format!("{read} -f --no-tail --since @$until")),
+    };
+    let since = query.since.as_second().max(0);
+    format!(
+        "journalctl --version >/dev/null || exit; \
+         [ -n \"$(journalctl -q --system -n 1 2>/dev/null)\" ] || echo {JOURNAL_DENIED}; \
+         until={until}; \
+         [ {since} -gt $until ] || {read} -r --since @{since} --until @$until | head -n {lines} | tac; {follow}"
+    )
+}
+
+/// Quotes a path, except for `*` and a leading `~/`.
+fn quote_pattern(path: &str) -> String {
+    let (home, rest) = path.strip_prefix("~/").map_or(("", path), |rest| ("~/", rest));
+    home.to_owned() + &rest.split('*').map(quote).collect::<Vec<_>>().join("*")
+}

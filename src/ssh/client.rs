@@ -1,0 +1,102 @@
+//! Builds the command line of `ssh`. It only adds what the user's configuration leaves open.
+
+use std::process::{Command, Stdio};
+
+use super::address::{AddressChoice, check_reachable, local_addresses};
+use super::{SshError, sockets};
+use crate::cloud::TOKEN_VARIABLES;
+use crate::cluster::Droplet;
+
+/// The settings for all connections.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Ssh {
+    /// The user on the droplets.
+    pub user: String,
+    /// Which of their addresses is used.
+    pub address: AddressChoice,
+    /// The value of `XDG_RUNTIME_DIR`.
+    pub runtime_folder: Option<String>,
+}
+
+impl Default for Ssh {
+    fn default() -> Self {
+        Self { user: "root".to_owned(), address: AddressChoice::Auto, runtime_folder: None }
+    }
+}
+
+impl Ssh {
+    /// Returns the command that opens a shell. Blocks while `ssh` reads its configuration.
+    pub fn shell(&self, droplet: &Droplet) -> Result<Command, SshError> {
+        check_reachable(droplet)?;
+        let address = self.address.choose(droplet, &local_addresses()).ok_or(SshError::NoAddress)?;
+        let ssh = || {
+            let mut command = Command::new("ssh");
+            command.arg(format!("{}@{address}", self.user));
+            for name in TOKEN_VARIABLES {
+                command.env_remove(name);
+            }
+            command
+        };
+        // If the configuration is invalid, the connection fails with the same message.
+        let configured = ssh().arg("-G").stdin(Stdio::null()).output();
+        let configured = configured.map_err(|error| SshError::Start(error.to_string()))?;
+        let folder = sockets::private_folder(self.runtime_folder.as_deref());
+        let mut command = ssh();
+        for option in options(droplet, &String::from_utf8_lossy(&configured.stdout), folder.as_deref()) {
+            command.args(["-o", &option]);
+        }
+        Ok(command)
+    }
+
+    /// Returns the command that runs a script and never asks the user anything.
+    pub(super) fn batch(&self, droplet: &Droplet, script: &str) -> Result<Command, SshError> {
+        let mut command = self.shell(droplet)?;
+        // Banners and notes about new host keys would make equal outputs differ.
+        for option in ["BatchMode=yes", "LogLevel=ERROR", "RemoteCommand=none", "ClearAllForwardings=yes"] {
+            command.args(["-o", option]);
+        }
+        // The connection to a jump host does not inherit `BatchMode`, and would ask on the terminal.
+        command.env("SSH_ASKPASS", "false").env("SSH_ASKPASS_REQUIRE", "force");
+        command.args(["-T", "--", script]);
+        Ok(command)
+    }
+}
+
+/// Returns the options for a droplet. `configured` is the output of `ssh -G`.
+fn options(droplet: &Droplet, configured: &str, socket_folder: Option<&str>) -> Vec<String> {
+    let has = |setting| configured.lines().any(|line| line == setting);
+    let mut options = Vec::new();
+    if has("stricthostkeychecking ask") {
+        // Addresses are reused, and a rebuilt droplet has a new key.
+        let image = droplet.image.as_ref().map_or(0, |image| image.id);
+        options.push(format!("HostKeyAlias={}-{image}", droplet.id));
+        options.extend(["StrictHostKeyChecking=accept-new", "CheckHostIP=no"].map(str::to_owned));
+    }
+    if has("connecttimeout none") {
+        options.push("ConnectTimeout=10".to_owned());
+    }
+    if has("serveraliveinterval 0") {
+        // A deleted droplet does not close its connections.
+        options.push("ServerAliveInterval=15".to_owned());
+    }
+    if let Some(folder) = socket_folder {
+        options.push(format!("ControlPath={folder}/{}-%r", droplet.id));
+        options.extend(["ControlMaster=auto", "ControlPersist=60"].map(str::to_owned));
+    }
+    options
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_the_user_has_configured_is_not_overridden() {
+        let droplet = Droplet::example(7, "web");
+        for checking in ["true", "false", "accept-new"] {
+            let configured = format!("stricthostkeychecking {checking}\nconnecttimeout 3\nserveraliveinterval 60\n");
+            assert_eq!(options(&droplet, &configured, None), [""; 0]);
+        }
+        assert_eq!(options(&droplet, "", None), [""; 0]);
+    }
+}

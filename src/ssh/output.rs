@@ -1,0 +1,91 @@
+//! Reads what a droplet writes. However much that is, only a limited amount is kept.
+
+use std::mem;
+
+use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
+use tokio::task::coop::consume_budget;
+
+use crate::text::escape;
+
+/// The most bytes that are kept of an output, or of one line.
+const MAX_BYTES: usize = 256 * 1024;
+
+/// The start of an output.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Captured {
+    bytes: Vec<u8>,
+    /// How much more there was.
+    pub skipped_bytes: usize,
+}
+
+impl Captured {
+    /// Returns the lines, with their control characters escaped.
+    #[must_use]
+    pub fn lines(&self) -> Vec<String> {
+        String::from_utf8_lossy(&self.bytes).lines().map(|line| escape(line).into_owned()).collect()
+    }
+
+    pub(super) fn push(&mut self, bytes: &[u8]) {
+        let kept = bytes.len().min(MAX_BYTES - self.bytes.len());
+        self.bytes.extend_from_slice(&bytes[..kept]);
+        self.skipped_bytes += bytes.len() - kept;
+    }
+}
+
+/// Reads an output line by line. A read that is cancelled loses nothing.
+pub struct LineReader {
+    input: BufReader<Box<dyn AsyncRead + Send + Unpin>>,
+    line: Captured,
+}
+
+impl LineReader {
+    /// Reads from this input.
+    pub fn new(input: impl AsyncRead + Send + Unpin + 'static) -> Self {
+        Self { input: BufReader::new(Box::new(input)), line: Captured::default() }
+    }
+
+    /// Returns the next line without its end, or `None` at the end of the output.
+    pub async fn next(&mut self) -> Option<String> {
+        // A flood must leave time for the other droplets.
+        consume_budget().await;
+        loop {
+            let bytes = self.input.fill_buf().await.unwrap_or_default();
+            if bytes.is_empty() && self.line.bytes.is_empty() {
+                return None;
+            }
+            let (length, end) = (bytes.len(), bytes.iter().position(|byte| *byte == b'\n'));
+            self.line.push(&bytes[..end.unwrap_or(length)]);
+            self.input.consume(end.map_or(length, |end| end + 1));
+            if end.is_some() || length == 0 {
+                let line = mem::take(&mut self.line).bytes;
+                return Some(String::from_utf8_lossy(line.strip_suffix(b"\r").unwrap_or(&line)).into_owned());
+            }
+        }
+    }
+
+    /// Reads the rest of the output.
+    pub(super) async fn capture(&mut self, captured: &mut Captured) {
+        while let Ok(bytes @ [_, ..]) = self.input.fill_buf().await {
+            let length = bytes.len();
+            captured.push(bytes);
+            self.input.consume(length);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Cursor;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn any_bytes_become_lines_of_a_limited_length() {
+        let bytes = [b"one\r\n\n\xff\n", &vec![b'x'; MAX_BYTES * 2][..], b"\nlast"].concat();
+        let mut reader = LineReader::new(Cursor::new(bytes));
+        for expected in ["one", "", "\u{fffd}", &"x".repeat(MAX_BYTES), "last"] {
+            assert_eq!(reader.next().await.unwrap(), expected);
+        }
+        assert_eq!(reader.next().await, None);
+    }
+}

@@ -1,0 +1,124 @@
+//! Runs a command on a droplet.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use futures::future;
+use tokio::process::{Child, Command};
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+use super::{Captured, LineReader, SSH_FAILED, Ssh, SshError};
+use crate::cluster::Droplet;
+
+/// Connections that have not logged in yet. From 10 on, `sshd` drops some, and all of them may pass the same jump host.
+static STARTING: Semaphore = Semaphore::const_new(8);
+
+/// The longest time for a login. The timeout of `ssh` itself ends with the key exchange.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The line that says that the login has finished. Earlier output comes from the startup files of the shell.
+const READY: &str = "dropscale-ready";
+
+/// A running command. Its input stays open until this is dropped, which ends `ssh`.
+pub struct RemoteProcess {
+    child: Child,
+    /// Its standard output.
+    pub output: LineReader,
+    errors: LineReader,
+}
+
+/// What a command has written, and how it ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemoteResult {
+    /// Its exit code, if it has finished.
+    pub exit: Result<i32, SshError>,
+    /// Its standard output.
+    pub stdout: Captured,
+    /// Its standard error.
+    pub stderr: Captured,
+}
+
+impl From<SshError> for RemoteResult {
+    fn from(error: SshError) -> Self {
+        Self { exit: Err(error), stdout: Captured::default(), stderr: Captured::default() }
+    }
+}
+
+impl Ssh {
+    /// Logs in and starts a command in the user's shell.
+    pub async fn start(&self, droplet: &Droplet, command: &str) -> Result<RemoteProcess, SshError> {
+        let _permit = STARTING.acquire().await;
+        let (ssh, droplet, script) = (self.clone(), droplet.clone(), format!("echo {READY}\n{command}"));
+        let login = async {
+            let command = spawn_blocking(move || ssh.batch(&droplet, &script)).await;
+            let command = command.map_err(|error| SshError::Start(error.to_string()))??;
+            RemoteProcess::spawn(command.into())?.wait_for_login().await
+        };
+        timeout(LOGIN_TIMEOUT, login).await.unwrap_or(Err(SshError::NoResponse(LOGIN_TIMEOUT)))
+    }
+
+    /// Runs a command without any input. The time limit starts after the login.
+    pub async fn run(&self, droplet: &Droplet, command: &str, limit: Duration) -> RemoteResult {
+        match self.start(droplet, command).await {
+            Ok(mut process) => {
+                process.child.stdin = None;
+                process.finish(limit).await
+            }
+            Err(error) => error.into(),
+        }
+    }
+}
+
+impl RemoteProcess {
+    fn spawn(mut command: Command) -> Result<Self, SshError> {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        let mut child = command.spawn().map_err(|error| SshError::Start(error.to_string()))?;
+        let pipes = child.stdout.take().zip(child.stderr.take());
+        let (output, errors) = pipes.ok_or_else(|| SshError::Start("it has no output".to_owned()))?;
+        Ok(Self { child, output: LineReader::new(output), errors: LineReader::new(errors) })
+    }
+
+    async fn wait_for_login(mut self) -> Result<Self, SshError> {
+        // Some images answer every command with "Please login as the user …".
+        let mut greeting = Captured::default();
+        while let Some(line) = self.output.next().await {
+            if line.ends_with(READY) {
+                return Ok(self);
+            }
+            greeting.push(format!("{line}\n").as_bytes());
+        }
+        self.errors.capture(&mut greeting).await;
+        Err(explain_failed_login(&greeting.lines()))
+    }
+
+    /// Reads the rest of the output, and waits for the end.
+    pub async fn finish(mut self, limit: Duration) -> RemoteResult {
+        let (mut stdout, mut stderr) = Default::default();
+        // `wait` would close it.
+        let _input = self.child.stdin.take();
+        let end = future::join3(self.child.wait(), self.output.capture(&mut stdout), self.errors.capture(&mut stderr));
+        let exit = match timeout(limit, end).await {
+            Ok((status, ..)) => {
+                let code = status.ok().and_then(|status| status.code()).filter(|code| *code != SSH_FAILED);
+                code.ok_or_else(|| SshError::Connection("connection lost, or exit code 255".to_owned()))
+            }
+            Err(_) => Err(SshError::Unfinished(limit)),
+        };
+        RemoteResult { exit, stdout, stderr }
+    }
+}
+
+/// `ssh` has one exit code for all failures, so only its message tells them apart.
+fn explain_failed_login(lines: &[String]) -> SshError {
+    let has = |text| lines.iter().any(|line| line.contains(text));
+    let last = lines.iter().map(|line| line.trim()).rfind(|line| !line.is_empty());
+    if has("Permission denied") || has("Too many authentication failures") {
+        SshError::Refused("permission denied. Check the setting ssh_user, and add your key with ssh-add".to_owned())
+    } else if has("Host key verification failed") {
+        SshError::Refused("the host key is unknown or has changed. Open a shell on it to see why".to_owned())
+    } else {
+        SshError::Connection(last.unwrap_or("connection closed").to_owned())
+    }
+}

@@ -1,0 +1,55 @@
+//! One line of a log with its full text.
+
+use ratatui::Frame;
+use ratatui::layout::Rect;
+use ratatui::text::Line;
+
+use crate::keymap::{KeyAction, KeyContext};
+use crate::logs::LogLine;
+use crate::text::clean;
+use crate::tui::format::date;
+use crate::tui::view::{Context, Effect, Hint, View};
+use crate::tui::widgets::{fact, text_overlay};
+
+/// A line of a log with its full text.
+pub struct LineDetails {
+    line: LogLine,
+    scroll: u16,
+}
+
+impl LineDetails {
+    /// Shows this line.
+    #[must_use]
+    pub fn new(line: LogLine) -> Self {
+        Self { line, scroll: 0 }
+    }
+}
+
+impl View for LineDetails {
+    fn key_context(&self) -> KeyContext {
+        KeyContext::List
+    }
+
+    fn hints(&self, _context: &Context) -> Vec<Hint> {
+        vec![(KeyAction::Back, "close")]
+    }
+
+    fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {
+        self.scroll = match action {
+            KeyAction::Open => return Some(vec![Effect::Close]),
+            KeyAction::Up => self.scroll.saturating_sub(1),
+            KeyAction::Down => self.scroll.saturating_add(1),
+            _ => return None,
+        };
+        Some(Vec::new())
+    }
+
+    fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+        let (theme, LogLine { at, origin, source, text, .. }) = (context.theme(), &self.line);
+        let mut lines =
+            vec![fact(theme, "Time", date(*at, &context.options.zone)), fact(theme, "Droplet", &origin.name)];
+        lines.extend((!source.is_empty()).then(|| fact(theme, "Source", source)));
+        lines.extend([Line::default(), clean(text.trim_start()).into()]);
+        text_overlay(frame, area, context, "Log line", &lines, &mut self.scroll);
+    }
+}

@@ -1,0 +1,269 @@
+//! A simulated cluster whose droplets have SSH servers. A configuration of `ssh` sends every address to a local port, and each
+//! connection to it gets its own `sshd`.
+
+use std::fmt::Write as _;
+use std::fs;
+use std::io::{self, BufRead, BufReader};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Mutex, mpsc};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use portable_pty::CommandBuilder;
+use tempfile::TempDir;
+
+use crate::cli_cloud::program;
+use crate::simulated_api::{Api, scenario};
+use crate::tui::pty::Pty;
+
+const SSHD: &str = "/usr/sbin/sshd";
+
+/// The server of droplets that are created later.
+pub const LATER: &str = "later";
+
+/// A connection to the server of a droplet.
+struct Connection {
+    droplet: String,
+    stream: TcpStream,
+    /// `None` if the droplet hangs.
+    sshd: Option<Child>,
+}
+
+#[derive(Default)]
+struct Connections {
+    all: Vec<Connection>,
+    most_hanging: usize,
+}
+
+pub struct Fleet {
+    pub api: Api,
+    folder: TempDir,
+    ports: Vec<u16>,
+    /// `None` once the servers have to stop.
+    connections: Arc<Mutex<Option<Connections>>>,
+}
+
+impl Fleet {
+    /// Returns `None` on a machine without `sshd`, unless `DROPSCALE_TEST_SSHD` requires it.
+    pub fn start(clones: u32) -> Option<Self> {
+        // As root, `sshd` needs the folder that its service creates.
+        let can_run = !rustix::process::geteuid().is_root() || Path::new("/run/sshd").exists();
+        if !(cfg!(target_os = "linux") && Path::new(SSHD).exists() && can_run) {
+            assert!(std::env::var_os("DROPSCALE_TEST_SSHD").is_none(), "{SSHD} cannot be used");
+            eprintln!("skipped: this test needs Linux and openssh-server");
+            return None;
+        }
+        // The paths of sockets must be short.
+        let folder = tempfile::tempdir_in("/tmp").unwrap();
+        let connections = Arc::new(Mutex::new(Some(Connections::default())));
+        let mut scenario = scenario(clones, 0.25);
+        scenario.load_balancer.tag = Some("web".to_owned());
+        let mut fleet = Self { api: Api::of(&scenario), folder, ports: Vec::new(), connections };
+        fleet.create_key("key");
+        fleet.create_key("host_key");
+        let mut hosts = String::new();
+        for name in fleet.api.droplets() {
+            let port = fleet.serve(&name);
+            writeln!(hosts, "Host {}\nPort {port}", fleet.addresses(&name)).unwrap();
+        }
+        let (port, root) = (fleet.serve(LATER), fleet.folder.path().display());
+        let all = format!(
+            "Host bastion\nStrictHostKeyChecking accept-new\n\
+             Host *\nHostName 127.0.0.1\nPort {port}\nIdentityFile {root}/key\nUserKnownHostsFile {root}/known_hosts\n\
+             KexAlgorithms curve25519-sha256\n"
+        );
+        fleet.write("ssh_config", &(hosts + &all));
+        // `ssh` ignores `HOME` when it looks for its configuration.
+        fleet.write_program("ssh", &format!("exec /usr/bin/ssh -F {root}/ssh_config \"$@\""));
+        let user = nix::unistd::User::from_uid(nix::unistd::geteuid()).unwrap().unwrap().name;
+        let timing =
+            "poll = '1s', lock_settle = '10ms', step_poll = '50ms', metrics_step = '1s', metrics_window = '4s'";
+        let config =
+            format!("ssh_user = '{user}'\n[clusters.web]\nmax = 30\nlogs.files = ['~/*.log']\ntiming = {{ {timing} }}");
+        fleet.write("config.toml", &config);
+        Some(fleet)
+    }
+
+    /// Starts the server of a droplet, which has its own home folder. Returns its port.
+    fn serve(&mut self, name: &str) -> u16 {
+        let (home, root) = (self.path(name), self.folder.path().display());
+        fs::create_dir(&home).unwrap();
+        fs::copy(self.path("key.pub"), home.join("keys")).unwrap();
+        let config = format!(
+            "HostKey {root}/host_key\nAuthorizedKeysFile {root}/{name}/keys\nStrictModes no\nAuthenticationMethods publickey\n\
+             SetEnv DROPLET={name} HOME={root}/{name} PATH={root}/{name}:/usr/bin:/bin\n"
+        );
+        fs::write(home.join("sshd_config"), config).unwrap();
+        fs::write(home.join("app.log"), "").unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (port, connections, name) =
+            (listener.local_addr().unwrap().port(), self.connections.clone(), name.to_owned());
+        thread::spawn(move || {
+            for stream in listener.incoming() {
+                let Some(connections) = &mut *connections.lock().unwrap() else { return };
+                connections.accept(&name, &home, stream.unwrap());
+            }
+        });
+        self.ports.push(port);
+        port
+    }
+
+    pub fn path(&self, file: &str) -> PathBuf {
+        self.folder.path().join(file)
+    }
+
+    pub fn write(&self, file: &str, text: &str) {
+        fs::write(self.path(file), text).unwrap();
+    }
+
+    pub fn write_program(&self, file: &str, script: &str) {
+        self.write(file, &format!("#!/bin/sh\n{script}\n"));
+        fs::set_permissions(self.path(file), fs::Permissions::from_mode(0o700)).unwrap();
+    }
+
+    pub fn create_key(&self, file: &str) {
+        let _ = fs::remove_file(self.path(file));
+        let mut keygen = Command::new("ssh-keygen");
+        assert!(keygen.args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(self.path(file)).status().unwrap().success());
+    }
+
+    fn addresses(&self, name: &str) -> String {
+        let id = self.api.id(name);
+        let addresses = self.api.world.with(|world| world.droplet(id).unwrap().addresses());
+        addresses.into_iter().map(|(ip, _)| ip).collect::<Vec<_>>().join(" ")
+    }
+
+    /// Adds a setting for one droplet to the configuration of `ssh`.
+    pub fn configure(&self, name: &str, setting: &str) {
+        let rest = fs::read_to_string(self.path("ssh_config")).unwrap();
+        self.write("ssh_config", &format!("Host {}\n{setting}\n{rest}", self.addresses(name)));
+    }
+
+    /// Lets a droplet accept connections without answering.
+    pub fn hang(&self, name: &str) {
+        self.write(&format!("{name}/hangs"), "");
+        self.configure(name, "ConnectTimeout 2");
+    }
+
+    pub fn refuse_key(&self, name: &str) {
+        self.write(&format!("{name}/keys"), "");
+    }
+
+    fn with_connections<T>(&self, read: impl FnOnce(&Connections) -> T) -> T {
+        read(self.connections.lock().unwrap().as_ref().unwrap())
+    }
+
+    pub fn disconnect(&self, name: &str) {
+        self.with_connections(|connections| {
+            for connection in connections.all.iter().filter(|connection| connection.droplet == name) {
+                let _ = connection.stream.shutdown(Shutdown::Both);
+            }
+        });
+    }
+
+    pub fn count_connections(&self, name: &str) -> usize {
+        self.with_connections(|connections| connections.all.iter().filter(|it| it.droplet == name).count())
+    }
+
+    pub fn most_hanging_connections(&self) -> usize {
+        self.with_connections(|connections| connections.most_hanging)
+    }
+
+    fn command(&self, arguments: &[&str]) -> Command {
+        let root = self.folder.path();
+        let mut command = program(root, &self.api.url, &["--config", self.path("config.toml").to_str().unwrap()]);
+        if !arguments.contains(&"-o") {
+            command.args(["-o", "text"]);
+        }
+        command.args(arguments).env("XDG_RUNTIME_DIR", root).env("PATH", format!("{}:/usr/bin:/bin", root.display()));
+        command
+    }
+
+    /// Returns the exit code, the standard output and the standard error of the program.
+    pub fn run(&self, arguments: &[&str]) -> (i32, String, String) {
+        let output = self.command(arguments).output().unwrap();
+        let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        (output.status.code().unwrap(), out, err)
+    }
+
+    pub fn spawn(&self, arguments: &[&str]) -> Running {
+        let (reader, writer) = io::pipe().unwrap();
+        let child = self.command(arguments).stdout(writer.try_clone().unwrap()).stderr(writer).spawn().unwrap();
+        let (sender, lines) = mpsc::channel();
+        thread::spawn(move || BufReader::new(reader).lines().try_for_each(|line| sender.send(line.unwrap())));
+        Running { child, lines, seen: Vec::new() }
+    }
+
+    pub fn in_terminal(&self, arguments: &[&str]) -> Pty {
+        let command = self.command(arguments);
+        let mut builder = CommandBuilder::new(command.get_program());
+        builder.args(command.get_args());
+        builder.env_clear();
+        builder.env("TERM", "xterm-256color");
+        command.get_envs().for_each(|(name, value)| builder.env(name, value.unwrap()));
+        Pty::start(builder, (120, 36))
+    }
+}
+
+impl Connections {
+    fn accept(&mut self, name: &str, home: &Path, stream: TcpStream) {
+        let socket = || OwnedFd::from(stream.try_clone().unwrap());
+        let sshd = (!home.join("hangs").exists()).then(|| {
+            let mut sshd = Command::new(SSHD);
+            sshd.args(["-i", "-e", "-f"]).arg(home.join("sshd_config"));
+            sshd.stdin(socket()).stdout(socket()).stderr(Stdio::null()).spawn().unwrap()
+        });
+        self.all.push(Connection { droplet: name.to_owned(), stream, sshd });
+        let is_open = |mut stream: &TcpStream| {
+            stream.set_nonblocking(true).unwrap();
+            io::copy(&mut stream, &mut io::sink()).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+        };
+        let hanging = self.all.iter().filter(|connection| connection.sshd.is_none() && is_open(&connection.stream));
+        self.most_hanging = self.most_hanging.max(hanging.count());
+    }
+}
+
+impl Drop for Fleet {
+    fn drop(&mut self) {
+        for connection in self.connections.lock().unwrap().take().unwrap().all {
+            let _ = connection.stream.shutdown(Shutdown::Both);
+            let _ = connection.sshd.map(|mut sshd| sshd.kill().and_then(|()| sshd.wait()));
+        }
+        for port in &self.ports {
+            let _ = TcpStream::connect(("127.0.0.1", *port));
+        }
+    }
+}
+
+/// The program and both of its outputs. Dropping this kills it.
+pub struct Running {
+    pub child: Child,
+    lines: mpsc::Receiver<String>,
+    pub seen: Vec<String>,
+}
+
+impl Running {
+    /// Waits until it has printed a text.
+    #[track_caller]
+    pub fn expect(&mut self, text: &str) {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        let mut is_found = self.seen.iter().any(|line| line.contains(text));
+        while !is_found {
+            let line =
+                deadline.checked_duration_since(Instant::now()).and_then(|left| self.lines.recv_timeout(left).ok());
+            let Some(line) = line else { panic!("no {text:?} after {:#?}", self.seen.rchunks(20).next()) };
+            is_found = line.contains(text);
+            self.seen.push(line);
+        }
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.child.kill().and_then(|()| self.child.wait());
+    }
+}

@@ -1,0 +1,120 @@
+//! `logs` and the log page.
+
+use std::fs::{File, OpenOptions};
+use std::io::{Write, read_to_string};
+
+use jiff::tz::Offset;
+use jiff::{SignedDuration, Timestamp};
+use rustix::fs::{CWD, Mode, mkfifoat};
+use serde_json::{Value, json};
+
+use super::fleet::{Fleet, LATER};
+
+fn append(fleet: &Fleet, name: &str, text: &str) {
+    let mut file = OpenOptions::new().append(true).open(fleet.path(name).join("app.log")).unwrap();
+    file.write_all(format!("{} {text}\n", Timestamp::now()).as_bytes()).unwrap();
+}
+
+#[test]
+fn files_in_different_time_zones_are_merged_by_utc() {
+    let Some(fleet) = Fleet::start(1) else { return };
+    let line = |seconds, hours, text| {
+        let at = Timestamp::now() - SignedDuration::from_secs(seconds);
+        format!("{} {text}\n", at.display_with_offset(Offset::constant(hours)))
+    };
+    fleet.write("base/app.log", &(line(900, 9, "old") + &line(40, 9, "one") + &line(10, 9, "four\x1b]0;")));
+    fleet.write("web001/app.log", &line(20, -5, "three"));
+    fleet.write("web001/it's $new.log", &(line(30, 0, "ERROR two") + "  at main\n"));
+    // On a busy machine, one login can be more than a second later than the other.
+    fleet.run(&["run", "--", "true"]);
+    let (code, out, err) = fleet.run(&["logs"]);
+    let lines: Vec<&str> = out.lines().map(|line| line.split_once("Z ").unwrap().1).collect();
+    let expected = [
+        "base   app.log: one",
+        "web001 it's $new.log: ERROR two",
+        "web001 it's $new.log:   at main",
+        "web001 app.log: three",
+        r"base   app.log: four\x1b]0;",
+    ];
+    assert_eq!((code, &lines[..], err.as_str()), (0, &expected[..], ""));
+    assert!(fleet.run(&["logs", "--since", "1h", "--grep", "OLD"]).1.ends_with("app.log: old\n"));
+    let (code, out, err) = fleet.run(&["logs", "-o", "json", "--file", "~/it's $new.log", "--grep", "two"]);
+    let document: Value = serde_json::from_str(&out).unwrap();
+    assert_eq!((code, &document["droplet"], &document["level"]), (1, &json!("web001"), &json!("error")));
+    assert!(err.contains("base: tail: cannot open"), "{err}");
+}
+
+#[test]
+fn a_journal_that_the_user_may_not_read_is_reported() {
+    let Some(fleet) = Fleet::start(1) else { return };
+    let at = Timestamp::now().as_microsecond().to_string();
+    let entry = json!({ "__REALTIME_TIMESTAMP": at, "MESSAGE": "started", "SYSLOG_IDENTIFIER": "shop" });
+    fleet.write_program("base/journalctl", &format!("case $* in *--system*|*--unit=shop*) echo '{entry}';; esac"));
+    fleet.write_program("web001/journalctl", "exit 0");
+    let (code, out, err) = fleet.run(&["logs", "--unit", "shop"]);
+    assert!(code == 1 && out.ends_with("base   shop: started\n"), "{out}{err}");
+    assert_eq!(err, "web001: cannot read the system's journal. Add the SSH user to the group systemd-journal\n");
+}
+
+#[test]
+fn twenty_droplets_are_followed_while_some_hang_refuse_flood_disappear_and_join() {
+    let Some(fleet) = Fleet::start(19) else { return };
+    fleet.hang("web001");
+    fleet.refuse_key("web002");
+    for name in fleet.api.droplets() {
+        append(&fleet, &name, "hello");
+    }
+    append(&fleet, LATER, "a new clone");
+    let flood = "for second in $(seq 60); do yes flood | head -n 100000; sleep 1; done";
+    let command = format!("if [ $DROPLET = web003 ]; then {flood}; else tail -f ~/app.log; fi");
+    let mut logs = fleet.spawn(&["logs", "-f", "--command", &command]);
+    (4..20).for_each(|number| logs.expect(&format!("web{number:03} hello")));
+    for text in ["timed out", "web002: permission denied", "web003 flood", "web003: skipped "] {
+        logs.expect(text);
+    }
+
+    fleet.disconnect("web005");
+    logs.expect("web005: connection lost");
+    append(&fleet, "web005", "meanwhile");
+    let gone = fleet.api.id("web004");
+    fleet.api.world.with(|world| world.delete_by_hand(gone));
+    fleet.disconnect("web004");
+    // The new clone gets the same name.
+    let (code, _, err) = fleet.run(&["up", "--yes"]);
+    assert_eq!(code, 0, "{err}");
+    append(&fleet, "web019", "still here");
+    for text in ["web004 a new clone", "web004: removed, so its logs are gone", "web005 meanwhile", "web019 still here"]
+    {
+        logs.expect(text);
+    }
+    assert_eq!(logs.seen.iter().filter(|line| line.contains("web005 hello")).count(), 1);
+    assert_eq!(fleet.count_connections("web002"), 1, "a refused key is not tried again soon");
+}
+
+#[test]
+fn nothing_keeps_running_on_a_droplet_after_the_program_is_killed() {
+    let Some(fleet) = Fleet::start(0) else { return };
+    mkfifoat(CWD, fleet.path("base/pipe"), Mode::RWXU).unwrap();
+    let mut logs = fleet.spawn(&["logs", "-f", "--command", "echo started; exec >~/pipe; sleep 20; echo survived"]);
+    logs.expect("started");
+    let pipe = File::open(fleet.path("base/pipe")).unwrap();
+    drop(logs);
+    assert_eq!(read_to_string(pipe).unwrap(), "");
+}
+
+#[test]
+fn the_interface_shows_the_configured_logs() {
+    let Some(fleet) = Fleet::start(2) else { return };
+    fleet.refuse_key("web002");
+    append(&fleet, "base", "hello");
+    let mut pty = fleet.in_terminal(&[]);
+    pty.expect("web001");
+    pty.keys("T");
+    pty.expect("hello");
+    pty.expect("web002: permission denied");
+    append(&fleet, "web001", "fatal \x1b[2J");
+    pty.expect(r"✗ fatal \x1b[2J");
+    pty.keys("q");
+    assert_eq!(pty.wait_for_end(), 0);
+    pty.assert_restored();
+}

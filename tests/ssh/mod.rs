@@ -1,0 +1,5 @@
+//! `ssh`, `run` and `logs` against real `sshd` processes on this machine.
+
+mod fleet;
+mod logs;
+mod run;
