@@ -45,7 +45,8 @@ fn the_page_says_what_is_missing_at_every_size() {
     let mut screen = page();
     let off = LogNotice::Unreachable(SshError::Off);
     let notices = [(1, off.clone()), (1, LogNotice::Connected), (2, LogNotice::Skipped(5)), (2, LogNotice::Skipped(7))];
-    let notices = notices.into_iter().chain([(3, LogNotice::Removed), (4, off.clone()), (5, off)]);
+    let notices =
+        notices.into_iter().chain([(6, LogNotice::Skipped(8)), (3, LogNotice::Removed), (4, off.clone()), (5, off)]);
     let notices = notices.map(|(number, notice)| (origin(number), notice)).collect();
     screen.app.add_logs(LogBatch { notices, left_out: 10, ..LogBatch::default() });
     screen.draw();
@@ -102,4 +103,9 @@ fn an_event_leads_to_the_logs_of_its_droplet_and_moment() {
     assert_eq!(request(&screen.keys("G")).query.end, LogEnd::Never);
     screen.update_observation(|observation| observation.members.retain(|member| member.droplet.id != clone(2)));
     screen.expect("The droplet was removed, so its logs are gone");
+}
+
+#[test]
+fn going_back_continues_at_the_oldest_line() {
+    assert_eq!(request(&page().keys("h")).query.end, LogEnd::At(fixtures::now()));
 }

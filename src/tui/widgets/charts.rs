@@ -9,7 +9,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::plot::{Plot, SCALE_WIDTH};
 use super::{Period, RunningOperation, Value, end_with, panel, value};
-use crate::cluster::{Busy, Member, Metric, Scope};
+use crate::cluster::{Busy, Member, Metric, Scope, format_duration};
 use crate::policy::ScalingAction;
 use crate::policy::target::droplets_at_target;
 use crate::tui::Theme;
@@ -173,7 +173,8 @@ impl<'a> Charts<'a> {
         let top = round_up(Plot::highest(&line).max(5.0));
         let theme = &Theme { calm: theme.error, ..*theme };
         let plot = Plot { line: &line, compared: None, top, guides: &[], marks: &[], style: &style, theme };
-        self.draw(frame, area, Heading { name, value, note: Line::default() }, plot);
+        let note = Line::styled(format!("over {}", format_duration(self.period.range)), theme.label);
+        self.draw(frame, area, Heading { name, value, note }, plot);
     }
 
     /// Returns how many droplets would have kept the metrics at their targets.

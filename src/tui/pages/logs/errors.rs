@@ -41,11 +41,12 @@ fn draw_chart(frame: &mut Frame, area: Rect, context: &Context, buffer: &LogBuff
         steps.into_iter().find(|step| *step * STEPS >= elapsed(first.at, last.at)).unwrap_or(steps[steps.len() - 1]);
     let errors: Vec<Timestamp> =
         buffer.matching().filter(|line| line.severity == Severity::Error).map(|line| line.at).collect();
-    let count = |end: Timestamp| {
-        let (until, from) =
-            (errors.partition_point(|at| *at <= end), errors.partition_point(|at| elapsed(*at, end) >= step));
-        (end >= first.at).then_some((until - from) as f64)
+    let all: Vec<Timestamp> = buffer.all().map(|line| line.at).collect();
+    let in_step = |times: &[Timestamp], end| {
+        times.partition_point(|at| *at <= end) - times.partition_point(|at| elapsed(*at, end) >= step)
     };
+    // Without any lines, the errors may only be missing.
+    let count = |end| (in_step(&all, end) > 0).then(|| in_step(&errors, end) as f64);
     // A period that grows with each line would move the whole chart.
     let growth = step.as_secs() * 5;
     let range = Duration::from_secs((elapsed(first.at, last.at).as_secs() + 1).next_multiple_of(growth));

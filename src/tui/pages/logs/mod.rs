@@ -104,6 +104,12 @@ impl LogsPage {
         self.current().map(|line| Effect::Show(Box::new(LineDetails::new(line.clone())))).into_iter().collect()
     }
 
+    /// Returns the moment one step earlier. In a busy log the step is shorter, so that it passes over no line.
+    fn before(&self, moment: Timestamp) -> Option<Timestamp> {
+        let oldest = self.buffer.all().next().and_then(|line| line.at.checked_sub(AFTER_MOMENT).ok());
+        moment.checked_sub(STEP).ok().max(oldest.filter(|at| *at < moment))
+    }
+
     fn go_to(&self, moment: Option<Timestamp>, context: &Context) -> Vec<Effect> {
         vec![Effect::ShowLogs(LogScope { moment: moment.filter(|at| *at < context.now), ..self.scope })]
     }
@@ -225,7 +231,7 @@ impl View for LogsPage {
             (KeyAction::LogDroplet, _) => return Some(vec![Effect::Show(Box::new(self.choose_droplet(context)))]),
             (KeyAction::Refresh, at) => return Some(self.go_to(at, context)),
             (KeyAction::Left, at) => {
-                return Some(self.go_to(at.unwrap_or(context.now).checked_sub(STEP).ok(), context));
+                return Some(self.go_to(self.before(at.unwrap_or(context.now)), context));
             }
             (KeyAction::Right, Some(at)) => return Some(self.go_to(at.checked_add(STEP).ok(), context)),
             (KeyAction::Last, Some(_)) => return Some(self.go_to(None, context)),

@@ -28,9 +28,7 @@ impl Notices {
         for (_, old) in
             self.all.extract_if(.., |(other, old)| *other == origin && (replaces_all || discriminant(old) == kind))
         {
-            if let (LogNotice::Skipped(before), LogNotice::Skipped(lines)) = (old, &mut notice) {
-                *lines += before;
-            }
+            add_skipped(&mut notice, &old);
         }
         if notice != LogNotice::Connected {
             self.all.push((origin, notice));
@@ -43,11 +41,14 @@ impl Notices {
 
     /// Returns a line for each notice with all of its droplets, failures first.
     pub fn lines(&self, theme: &Theme) -> Vec<Line<'static>> {
-        let mut groups: Vec<(&LogNotice, Vec<&str>)> = Vec::new();
+        let mut groups: Vec<(LogNotice, Vec<&str>)> = Vec::new();
         for (origin, notice) in &self.all {
-            match groups.iter_mut().find(|(other, _)| *other == notice) {
-                Some((_, names)) => names.push(&origin.name),
-                None => groups.push((notice, vec![&origin.name])),
+            let group = groups
+                .iter_mut()
+                .find_map(|(other, names)| (add_skipped(other, notice) || other == notice).then_some(names));
+            match group {
+                Some(names) => names.push(&origin.name),
+                None => groups.push((notice.clone(), vec![&origin.name])),
             }
         }
         groups.sort_by_key(|(notice, _)| Reverse(level(notice)));
@@ -56,7 +57,7 @@ impl Notices {
             (self.left_out > 0).then(|| (Level::Info, format!("{MAX_DROPLETS} of {all} droplets, the sickest first")));
         let texts = groups.into_iter().map(|(notice, mut names)| {
             names.sort_unstable();
-            (level(notice), format!("{}: {notice}", short_list(&names, |name| *name)))
+            (level(&notice), format!("{}: {notice}", short_list(&names, |name| *name)))
         });
         let line = |(level, text): (Level, String)| {
             let (symbol, style) = theme.level(level);
@@ -64,6 +65,13 @@ impl Notices {
         };
         limit.into_iter().chain(texts).map(line).collect()
     }
+}
+
+/// Adds up two numbers of skipped lines. Returns false for other notices.
+fn add_skipped(sum: &mut LogNotice, other: &LogNotice) -> bool {
+    let (LogNotice::Skipped(sum), LogNotice::Skipped(lines)) = (sum, other) else { return false };
+    *sum += lines;
+    true
 }
 
 fn level(notice: &LogNotice) -> Level {
