@@ -583,3 +583,17 @@ async fn the_first_refresh_is_shown_before_unused_tags_are_searched() {
     let refreshed = stage.until("refreshed", |c| c.observation.is_some());
     assert!(timeout(Duration::from_secs(5), refreshed).await.is_ok());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_machine_that_stops_autoscaling_before_its_next_refresh_does_not_count_as_scaling() {
+    for delay in [Duration::ZERO, Duration::from_secs(2)] {
+        let mut stage = Stage::with(|setup| setup.clusters = vec![ClusterSetup { auto: true, ..rarely_polled() }]);
+        stage.until("refreshed", |c| c.observation.is_some()).await;
+        sleep(delay).await;
+        stage.send(Command::Auto { cluster: 0, on: false }).await;
+        sleep(Duration::from_secs(60)).await;
+        stage.send(Command::Refresh { cluster: 0 }).await;
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(stage.cluster().observation.unwrap().scaled_by(), None, "after {delay:?}");
+    }
+}

@@ -433,7 +433,9 @@ impl Observation {
     /// The machine that scales the cluster: of several, the one that was seen last.
     #[must_use]
     pub fn scaled_by(&self) -> Option<&Presence> {
-        self.presences.iter().rev().find(|presence| presence.is_alive(self.at))
+        // Only the last tag of a machine counts: one that stops may not have seen its previous tag yet, and then leaves it.
+        let mut hosts = BTreeSet::new();
+        self.presences.iter().rev().find(|presence| hosts.insert(&presence.host) && presence.is_alive(self.at))
     }
 
     /// The locks that have not expired, oldest first.

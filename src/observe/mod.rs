@@ -494,7 +494,8 @@ fn read_base_tags(observation: &mut Observation, droplets: &[Droplet], spec: &Cl
     observation.pauses = tags.iter().filter_map(|t| Pause::parse(prefix, t)).collect();
     observation.releasing = tags.iter().filter_map(|t| parse_releasing(prefix, t)).map(|(number, _)| number).max();
     observation.presences = tags.iter().filter_map(|t| Presence::parse(prefix, t)).collect();
-    observation.presences.sort();
+    // Within one second, stopping comes last. If that is wrong, the machine is still there to write a new tag.
+    observation.presences.sort_by_key(|presence| (presence.at, !presence.is_on));
     observation.markers.sort();
     observation.locks.sort();
     observation.backoffs.sort();
