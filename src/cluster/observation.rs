@@ -433,7 +433,7 @@ impl Observation {
     /// The machine that scales the cluster: of several, the one that was seen last.
     #[must_use]
     pub fn scaled_by(&self) -> Option<&Presence> {
-        // Only the last tag of a machine counts: one that stops may not have seen its previous tag yet, and then leaves it.
+        // Only a machine's newest tag counts, because it can stop without deleting the previous one.
         let mut hosts = BTreeSet::new();
         self.presences.iter().rev().find(|presence| hosts.insert(&presence.host) && presence.is_alive(self.at))
     }

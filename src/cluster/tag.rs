@@ -309,7 +309,7 @@ impl OperationTag {
         Self::parse_pending(tag).is_some() || Self::parse_draining(tag).is_some()
     }
 
-    /// Parses what follows the kind. Each frame checks all tags of all droplets, and hardly any gets this far.
+    /// Parses `<unix>:<nonce>`. It is marked cold because each frame checks every tag, and few have the right prefix.
     #[cold]
     fn parse(rest: &str) -> Option<Self> {
         let (at, nonce) = rest.split_once(':')?;

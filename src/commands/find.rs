@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::{DropletId, Health, Member, Observation, Role, short_list};
+use crate::cluster::{DropletId, Health, Member, Observation, Problem, Role, short_list};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
@@ -22,12 +22,12 @@ pub struct DropletChoice {
 }
 
 impl DropletChoice {
-    /// Reads the cluster, with its health only if the words need it: shells and logs must work while metrics do not.
+    /// Reads the cluster. Health checks are only fetched for `unhealthy`, so that an outage of the metrics blocks nothing else.
     pub async fn read_cluster(words: &[String], session: &Session) -> Result<Observation, Failure> {
         let (mut observer, needs_health) = (session.observer(), words.iter().any(|word| word == UNHEALTHY));
         let observation = if needs_health { observer.read_with_health().await? } else { observer.read().await? };
         if observation.members.is_empty() {
-            return Err(Failure::new(Exit::Usage, format!("no droplet has the tag {:?}", session.spec().tag)));
+            return Err(Failure::new(Exit::Usage, Problem::UnusedTag { tag: session.spec().tag.clone() }.to_string()));
         }
         if needs_health && observation.members.iter().all(|member| member.health == Health::Unknown) {
             return Err(Failure::new(Exit::Failed, "the health of the droplets is unknown. Pass their names instead"));

@@ -27,7 +27,7 @@ const REMOVED: &str = "The logs of removed droplets are gone";
 
 /// Runs the command.
 pub async fn run(args: &LogsArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
-    // Nobody knows what a command does, so the rules of `run` apply to it.
+    // `--command` can change a droplet, so it is restricted like `run`.
     if let Some(refusal) = args.command.as_ref().and(Refusal::from_flags(session.config.read_only, session.dry_run)) {
         return Err(refusal.into());
     }

@@ -8,7 +8,7 @@ use crate::cluster::{Droplet, Outliers, Role};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
-use crate::ssh::{SshError, check_reachable};
+use crate::ssh::{SshError, check_running};
 use crate::text::escape;
 
 /// Replaces this process with `ssh`.
@@ -31,7 +31,7 @@ async fn choose_sickest(session: &Session, console: Console) -> Result<Droplet, 
     let observation = session.observe_symptoms().await?;
     let outliers = Outliers::new(&observation.members, observation.at, session.policy().stale_after);
     let mut members = outliers.sickest_first(&observation.members).into_iter();
-    let member = members.find(|member| check_reachable(&member.droplet).is_ok());
+    let member = members.find(|member| check_running(&member.droplet).is_ok());
     let member = member.ok_or_else(|| Failure::new(Exit::Failed, "no droplet is running. See `dropscale status`"))?;
     let name = escape(&member.droplet.name);
     console.note(&match outliers.symptom(member) {

@@ -185,6 +185,14 @@ mod tests {
     }
 
     #[test]
+    fn the_keys_of_the_log_page_give_way_to_configured_ones() {
+        for key in ["T", "E", "O", "B"] {
+            let keymap = keymap(&[new_keys("refresh", &[key])]);
+            assert_eq!(press(&keymap, KeyContext::Page, true, key), Some(KeyAction::Refresh));
+        }
+    }
+
+    #[test]
     fn an_override_replaces_the_default_keys() {
         let keymap_with = keymap;
         let keymap = keymap_with(&[new_keys("scale_up", &["ctrl-u", "f2"]), new_keys("refresh", &["u"])]);

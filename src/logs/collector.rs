@@ -13,15 +13,15 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 use super::merge::{MERGE_DELAY, Merger};
 use super::{LogEnd, LogLine, LogNotice, LogOrigin, LogQuery, LogReader, LogReport, LogSink, MAX_DROPLETS};
 use crate::cluster::{Droplet, DropletId};
-use crate::ssh::{SshError, check_reachable};
+use crate::ssh::{SshError, check_running};
 
 /// The time between two batches. Each one can redraw a whole screen.
 const BATCH_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The reports that can wait before readers have to.
+/// Readers block when this many reports are queued.
 const MAX_REPORTS: usize = 1024;
 
-/// What has happened since the last batch.
+/// New lines and notices.
 #[derive(Debug, Default)]
 pub struct LogBatch {
     /// The lines, the oldest first. Those of a slow droplet can be older than the last batch.
@@ -34,7 +34,7 @@ pub struct LogBatch {
     pub left_out: usize,
 }
 
-/// A droplet that is read, or was.
+/// The state of one droplet's log.
 struct DropletLog {
     origin: Arc<LogOrigin>,
     reader: Option<AbortHandle>,
@@ -106,7 +106,7 @@ impl Collector {
         });
         let mut running = Vec::new();
         for droplet in droplets {
-            match check_reachable(droplet) {
+            match check_running(droplet) {
                 Ok(()) => running.push(*droplet),
                 Err(SshError::New) => {}
                 Err(error) => {
@@ -204,7 +204,7 @@ impl Collector {
         let is_sending = self.query.end != LogEnd::Never && pending().any(|log| log.is_connected);
         let pending = pending().count();
         let lines = match self.last_past {
-            // Droplets connect a few at a time, and the past is only in order if it waits for them.
+            // Droplets connect a few at a time. The first batch waits for them, so that it is sorted.
             Some(at) if pending > 0 && (is_sending || at.elapsed() < MERGE_DELAY) => Vec::new(),
             None if !self.is_finished => self.merger.take(MERGE_DELAY),
             _ => self.merger.take(Duration::ZERO),

@@ -9,7 +9,7 @@ use crate::ssh::SshError;
 /// A message about the log of one droplet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LogNotice {
-    /// The log is being read. Earlier notices no longer apply.
+    /// The log is being read. This clears the droplet's other notices.
     Connected,
     /// The droplet cannot be reached.
     Unreachable(SshError),

@@ -83,7 +83,7 @@ impl LineParser {
         let fields: JournalFields = serde_json::from_str(text).ok()?;
         let at = Timestamp::from_microsecond(fields.microseconds.parse().ok()?).ok()?;
         let (message, program) = (field_text(&fields.message), field_text(&fields.syslog_identifier));
-        // All that a service prints has the same priority, so the text counts as well.
+        // All output of a service has the same priority, so the text counts as well.
         let severity = Severity::of_priority(&field_text(&fields.priority)).max(Severity::of_text(&message));
         Some(message.lines().map(|text| self.line(at, &program, severity, text)).collect())
     }

@@ -16,7 +16,7 @@ const END_WITH_INPUT: &str = "exec 3<&0 </dev/null 2>&1; (cat <&3; kill -TERM -$
 
 /// Returns the command for the user's shell, which may be any shell.
 pub fn command(query: &LogQuery) -> String {
-    // One more reveals that there are too many.
+    // One extra line shows whether the limit was exceeded.
     let lines = past_lines_to_read(query) + 1;
     let body = match &query.source {
         LogSource::Journal(units) => journal(units, query, lines),

@@ -38,7 +38,7 @@ impl Severity {
         if let Some(status) = http_status(text) {
             return if (500..600).contains(&status) { Self::Error } else { Self::Info };
         }
-        // Parts of paths and names are no words.
+        // Paths and names stay whole, so that `/var/log/error.log` does not match.
         let mut words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"/_-".contains(c));
         words.find_map(Self::of_word).unwrap_or(Self::Info)
     }

@@ -115,7 +115,7 @@ impl LogStream<'_> {
     }
 
     async fn next_before(&mut self, deadline: Instant) -> Result<String, StreamEnd> {
-        // A timeout alone never ends while there is more to read.
+        // `timeout_at` ignores its deadline while a line is ready.
         if Instant::now() >= deadline {
             return Err(StreamEnd::Open);
         }

@@ -33,7 +33,7 @@ impl AddressChoice {
 }
 
 /// Fails unless a droplet is running.
-pub fn check_reachable(droplet: &Droplet) -> Result<(), SshError> {
+pub fn check_running(droplet: &Droplet) -> Result<(), SshError> {
     match droplet.status {
         DropletStatus::New => Err(SshError::New),
         DropletStatus::Off | DropletStatus::Archive => Err(SshError::Off),

@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use super::address::{AddressChoice, check_reachable, local_addresses};
+use super::address::{AddressChoice, check_running, local_addresses};
 use super::{SshError, sockets};
 use crate::cloud::TOKEN_VARIABLES;
 use crate::cluster::Droplet;
@@ -27,7 +27,7 @@ impl Default for Ssh {
 impl Ssh {
     /// Returns the command that opens a shell. Blocks while `ssh` reads its configuration.
     pub fn shell(&self, droplet: &Droplet) -> Result<Command, SshError> {
-        check_reachable(droplet)?;
+        check_running(droplet)?;
         let address = self.address.choose(droplet, &local_addresses()).ok_or(SshError::NoAddress)?;
         let ssh = || {
             let mut command = Command::new("ssh");

@@ -11,7 +11,7 @@ mod sockets;
 
 use std::time::Duration;
 
-pub use address::{AddressChoice, check_reachable};
+pub use address::{AddressChoice, check_running};
 pub use client::Ssh;
 pub use output::{Captured, LineReader};
 pub use process::{RemoteProcess, RemoteResult};

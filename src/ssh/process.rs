@@ -96,7 +96,7 @@ impl RemoteProcess {
     /// Reads the rest of the output, and waits for the end.
     pub async fn finish(mut self, limit: Duration) -> RemoteResult {
         let (mut stdout, mut stderr) = Default::default();
-        // `wait` would close it.
+        // `wait` closes the input, which would stop a log script before it exits.
         let _input = self.child.stdin.take();
         let end = future::join3(self.child.wait(), self.output.capture(&mut stdout), self.errors.capture(&mut stderr));
         let exit = match timeout(limit, end).await {

@@ -1,4 +1,4 @@
-//! The folder for the sockets of shared connections. Whoever can open one of them is logged in.
+//! The folder for control sockets. It must be private, because a socket gives access to its droplet without a key.
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};

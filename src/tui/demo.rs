@@ -3,7 +3,7 @@
 use super::app::App;
 use super::view::{Context, Effect};
 use crate::cluster::{DropletId, DropletStatus, Image};
-use crate::keymap::KeyAction;
+use crate::keymap::{KeyAction, KeyContext};
 use crate::scaling::{Change, Deployment, Level, Operation};
 use crate::worker::{Command, DemoCommand};
 
@@ -54,7 +54,11 @@ impl App {
                 match selected.filter(|droplet| droplet.status != DropletStatus::Off) {
                     Some(droplet) if action == KeyAction::BreakDroplet => (
                         DemoCommand::BreakDroplet(droplet.id),
-                        format!("{} is failing. Press T for the logs", droplet.name),
+                        format!(
+                            "{} is failing. Press {} for the logs",
+                            droplet.name,
+                            self.context().key(KeyContext::Page, KeyAction::Logs)
+                        ),
                     ),
                     Some(droplet) => (DemoCommand::KillDroplet(droplet.id), format!("{} has crashed", droplet.name)),
                     None => return vec![Effect::Toast(Level::Info, "Select a running droplet first".to_owned())],

@@ -12,6 +12,7 @@ use serde_json::json;
 use crate::cluster::{LogEntry, Metric};
 use crate::keymap::KeyAction;
 use crate::policy::ScalingAction;
+use crate::text::contains_ignoring_case;
 use crate::tui::export::Records;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::overlays::{EventDetails, Filter};
@@ -61,7 +62,10 @@ fn symbol(context: &Context, event: &Event) -> (&'static str, Style) {
 
 fn matching<'a>(context: &'a Context) -> impl Iterator<Item = Cow<'a, Event>> {
     let wanted = context.filter.trim().to_lowercase();
-    context.cluster.all_events().filter(move |event| wanted.is_empty() || event.text().to_lowercase().contains(&wanted))
+    context
+        .cluster
+        .all_events()
+        .filter(move |event| wanted.is_empty() || contains_ignoring_case(&event.text(), &wanted))
 }
 
 impl EventsPage {

@@ -45,7 +45,7 @@ fn draw_chart(frame: &mut Frame, area: Rect, context: &Context, buffer: &LogBuff
     let in_step = |times: &[Timestamp], end| {
         times.partition_point(|at| *at <= end) - times.partition_point(|at| elapsed(*at, end) >= step)
     };
-    // Without any lines, the errors may only be missing.
+    // A step without lines is a gap, because its lines may have been skipped.
     let count = |end| (in_step(&all, end) > 0).then(|| in_step(&errors, end) as f64);
     // A period that grows with each line would move the whole chart.
     let growth = step.as_secs() * 5;

@@ -131,7 +131,7 @@ impl LogsPage {
         List::new("Logs of", all.into_iter().chain(each).collect()).with_filter()
     }
 
-    /// Returns whose logs these are, or `None` if that droplet no longer exists.
+    /// Returns the name for the title, or `None` for a removed droplet.
     fn subject<'a>(&self, context: &Context<'a>) -> Option<&'a str> {
         let Some(id) = self.scope.droplet else { return Some("all droplets") };
         Some(&context.cluster.observation.as_ref()?.droplet(id)?.name)
