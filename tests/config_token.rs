@@ -71,8 +71,10 @@ fn a_rejected_token_is_only_replaced_by_one_of_the_same_context() {
     let path = home.path().join(".config/doctl/config.yaml");
     write(&path, DOCTL);
     let changed = DOCTL.replace("dop_v1_default", "dop_v1_renewed").replace("context: default", "context: work");
+    // A second write would empty the file while the program reads it.
+    let renewal = std::sync::Once::new();
     let server = Server::start(move |_, _| {
-        write(&path, &changed);
+        renewal.call_once(|| write(&path, &changed));
         ok(401, b"{}")
     });
     let mut command = program(home.path(), &server.address, &["status"]);
