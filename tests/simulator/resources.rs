@@ -200,3 +200,16 @@ async fn metrics_require_all_parameters() {
     }
     assert_eq!(server.get(&format!("{droplet}/nothing?host_id=1&start=1&end=2")).await.status, 404);
 }
+
+#[tokio::test]
+async fn droplets_have_addresses_that_are_not_routed() {
+    let server = Server::start("others = { droplets = 20 }");
+    let listed = server.get("/v2/droplets?per_page=200").await.body;
+    let networks = listed["droplets"].as_array().unwrap().iter().flat_map(|d| d["networks"]["v4"].as_array().unwrap());
+    let addresses: Vec<&Value> = networks.flat_map(|network| [&network["ip_address"], &network["gateway"]]).collect();
+    assert!(addresses.len() > 80);
+    for address in addresses {
+        let address: std::net::Ipv4Addr = address.as_str().unwrap().parse().unwrap();
+        assert!(matches!(address.octets(), [198, 18 | 19, ..]), "{address}");
+    }
+}
