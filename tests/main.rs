@@ -21,6 +21,7 @@ mod logs;
 mod observe;
 mod policy;
 mod rehearse;
+mod release;
 mod released;
 mod scaling;
 mod screen;

@@ -38,6 +38,14 @@ pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Resu
         };
         start(args, &image, observation, session)?
     };
+    let (spec, release) = (session.spec(), &deployment.release);
+    let mut clones = observation.members.iter().filter(|member| crate::policy::is_replaceable(member, spec));
+    if release.in_use == release.other
+        && observation.releasing.is_none()
+        && clones.all(|clone| release.in_use.is_of(&clone.droplet, spec) == Some(true))
+    {
+        return super::pause::report(&format!("{} is in use already", deployment.snapshot), console);
+    }
     let change = Change::Deploy(deployment);
     let plan = change.plan(observation, session.spec(), &evaluation.policy, CONFIRMED)?;
     let question = change.kind().questions[0];

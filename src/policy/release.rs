@@ -79,6 +79,9 @@ pub fn next_release_step(observation: &Observation, spec: &ClusterSpec) -> Optio
     let Some(release) = observation.release.as_ref().filter(|release| release.number >= started) else {
         return Some(ReleaseStep::Finish);
     };
+    if release.state == ReleaseState::Rejected && release.in_use == release.other {
+        return Some(ReleaseStep::Finish);
+    }
     let new: Vec<&Member> = observation.replacements().collect();
     if new.iter().any(|member| member.is_unfinished()) {
         return Some(ReleaseStep::Wait);

@@ -1,0 +1,32 @@
+//! `dropscale deploy`.
+
+use super::site::{Site, TIMING};
+use crate::simulated_api::{changes, scenario};
+
+#[test]
+fn a_single_droplet_becomes_a_cluster_that_releases_a_version_and_goes_back() {
+    let mut account = scenario(0, 0.4);
+    (account.cluster.plain, account.cluster.base) = (true, "web-1".to_owned());
+    let site = Site::unconfigured(account);
+    site.run("init --yes", 0);
+    site.configure(TIMING);
+    site.run("up --yes", 0);
+    let mut deploy = site.start("deploy --yes");
+    deploy.wait_for("Taking a snapshot of web-1");
+    let ended = deploy.end();
+    assert_eq!(ended.says("runs on all clones").document["success"], true);
+    assert!(matches!(&site.versions()[..], [new] if new.starts_with("web-20")), "{:?}", site.versions());
+    site.run("deploy --undo --yes", 0).says("web-snapshot is in use again");
+    assert_eq!(site.versions(), ["web-snapshot"]);
+}
+
+#[test]
+fn the_same_version_again_changes_nothing_and_undo_leads_to_the_one_before() {
+    let site = Site::new(1, "");
+    site.run("deploy a --yes", 0);
+    let before = changes(site.api.requests());
+    site.run("deploy a --yes", 0).says("already");
+    assert_eq!(changes(site.api.requests()), before);
+    site.run("deploy --undo --yes", 0);
+    assert_eq!(site.versions(), ["snap"]);
+}

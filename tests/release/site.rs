@@ -1,0 +1,120 @@
+//! A simulated account over HTTP, and a home folder in which the program is configured for it.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Read};
+use std::process::{Child, ChildStderr, Command, Stdio};
+use std::time::Duration;
+
+use dropscale::simulator::{Flaw, Scenario};
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::simulated_api::{Api, scenario};
+
+const NAMES: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\n\
+                     load_balancer = 'lb'\nscale_up = { load = 90.0 }\n";
+
+/// Makes a release of one clone take seconds.
+pub const TIMING: &str = "\n[clusters.web.timing]\npoll = '1s'\nmetrics_step = '1s'\nlock_settle = '50ms'\n\
+                          step_poll = '500ms'\ndrain = 0\n";
+
+pub struct Site {
+    pub api: Api,
+    pub home: TempDir,
+}
+
+/// A running command.
+pub struct Running {
+    pub child: Child,
+    messages: BufReader<ChildStderr>,
+    read: String,
+}
+
+/// How a command ended.
+#[derive(Debug)]
+pub struct Ended {
+    pub code: Option<i32>,
+    pub document: Value,
+    /// Standard error, then standard output.
+    pub text: String,
+}
+
+impl Site {
+    /// A base droplet and clones for $12 each, and the snapshots `a` and `b`.
+    pub fn new(clones: u32, settings: &str) -> Self {
+        let site = Self::unconfigured(scenario(clones, 0.4));
+        site.configure(&format!("{NAMES}{settings}{TIMING}"));
+        for name in ["a", "b"] {
+            site.api.world.with(|world| world.add_snapshot(name, Flaw::None));
+        }
+        site
+    }
+
+    pub fn unconfigured(mut scenario: Scenario) -> Self {
+        (scenario.snapshot.time, scenario.load_balancer.starts_in) = (Duration::ZERO, Duration::ZERO);
+        Self { api: Api::of(&scenario), home: tempfile::tempdir().unwrap() }
+    }
+
+    /// Appends to the configuration.
+    pub fn configure(&self, text: &str) {
+        let path = self.home.path().join(".config/dropscale/config.toml");
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, fs::read_to_string(&path).unwrap_or_default() + text).unwrap();
+    }
+
+    pub fn start(&self, line: &str) -> Running {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
+        command.env_clear().env("HOME", self.home.path()).env("DIGITALOCEAN_API_URL", &self.api.url);
+        command.env("DIGITALOCEAN_ACCESS_TOKEN", "simulated").args(line.split(' '));
+        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        Running { messages: BufReader::new(child.stderr.take().unwrap()), child, read: String::new() }
+    }
+
+    /// Runs a command, which must end with this exit code.
+    #[track_caller]
+    pub fn run(&self, line: &str, code: i32) -> Ended {
+        let ended = self.start(line).end();
+        assert_eq!(ended.code, Some(code), "{line}: {}", ended.text);
+        ended
+    }
+
+    /// The snapshot of each clone.
+    pub fn versions(&self) -> Vec<String> {
+        self.api.world.with(|world| {
+            let clones = world.droplets().filter(|droplet| droplet.name.starts_with("web0"));
+            clones.map(|clone| world.droplet_image(clone).name).collect()
+        })
+    }
+}
+
+impl Running {
+    /// Waits for a message with this text.
+    pub fn wait_for(&mut self, text: &str) {
+        while !self.read.contains(text) {
+            assert!(self.messages.read_line(&mut self.read).unwrap() > 0, "no {text:?} in {}", self.read);
+        }
+    }
+
+    pub fn end(mut self) -> Ended {
+        let mut output = String::new();
+        self.child.stdout.take().unwrap().read_to_string(&mut output).unwrap();
+        self.messages.read_to_string(&mut self.read).unwrap();
+        let document = serde_json::from_str(&output).unwrap_or_default();
+        Ended { code: self.child.wait().unwrap().code(), document, text: format!("{}{output}", self.read) }
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+impl Ended {
+    #[track_caller]
+    pub fn says(&self, text: &str) -> &Self {
+        assert!(self.text.contains(text), "no {text:?} in {}", self.text);
+        self
+    }
+}
