@@ -27,7 +27,7 @@ pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Resu
     if observation.releasing.is_some() && args.snapshot.is_none() && !args.undo && !session.dry_run {
         require_changes(session)?;
         confirm(args.yes, "A release is running. Continue it?", console)?;
-        return follow(&mut Operator::new(controller, session, console)?, session, console, false).await;
+        return follow(&mut Operator::new(controller, session, console)?, session, console, false, None).await;
     }
     let deployment = if args.undo {
         let undo = Deployment::undo(observation);
@@ -52,12 +52,13 @@ pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Resu
     if !Preview::new(&plan, console.style).confirm(args.yes, question, Stream::Out, session, console)? {
         return Ok(Exit::Done);
     }
+    let superseded = observation.release.as_ref().map(|release| release.other.image);
     let mut operator = Operator::new(controller, session, console)?;
     let state = operator.scale(Operation::requested(change), &evaluation).await?;
     if !state.outcome.as_ref().is_some_and(Outcome::is_done) {
         return Err(Failure::new(exit_code(&state), outcome(&state)));
     }
-    follow(&mut operator, session, console, args.undo).await
+    follow(&mut operator, session, console, args.undo, superseded).await
 }
 
 /// Refuses with `--read-only`.
@@ -113,12 +114,14 @@ async fn follow(
     session: &Session,
     console: Console,
     is_undo: bool,
+    superseded: Option<u64>,
 ) -> Result<Exit, Failure> {
     loop {
         // A failing API may recover.
         if let Ok(evaluation) = operator.controller.evaluate().await {
             let Some(step) = next_release_step(&evaluation.observation, session.spec()) else {
-                let unused = unused_snapshots(&evaluation.observation, session).await;
+                let mut unused = unused_snapshots(&evaluation.observation, session).await;
+                unused.retain(|image| Some(image.id) == superseded);
                 return report(&evaluation, &unused, console, is_undo);
             };
             tracing::debug!(?step, "next step of the release");

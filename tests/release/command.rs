@@ -30,3 +30,14 @@ fn the_same_version_again_changes_nothing_and_undo_leads_to_the_one_before() {
     site.run("deploy --undo --yes", 0);
     assert_eq!(site.versions(), ["snap"]);
 }
+
+#[test]
+fn only_snapshots_of_earlier_releases_are_named_for_deletion() {
+    let site = Site::new(1, "");
+    site.api.world.with(|world| world.add_snapshot("backup", dropscale::simulator::Flaw::None));
+    for version in ["a", "b"] {
+        let text = site.run(&format!("deploy {version} --yes"), 0).text;
+        assert!(!text.contains("snapshot delete"), "{text}");
+    }
+    site.run("deploy --yes", 0).says("no longer needs these snapshots: a. ");
+}
