@@ -118,7 +118,9 @@ async fn follow(
 ) -> Result<Exit, Failure> {
     loop {
         // A failing API may recover.
-        if let Ok(evaluation) = operator.controller.evaluate().await {
+        if !operator.signals.was_received
+            && let Ok(evaluation) = operator.controller.evaluate().await
+        {
             let Some(step) = next_release_step(&evaluation.observation, session.spec()) else {
                 let mut unused = unused_snapshots(&evaluation.observation, session).await;
                 unused.retain(|image| Some(image.id) == superseded);
@@ -140,7 +142,8 @@ async fn follow(
             }
         }
         if !operator.wait().await {
-            let text = "the release continues when a machine scales the cluster, or with the next `dropscale deploy`";
+            let text = "the release continues when a machine scales the cluster, or with the next `dropscale deploy`. \
+                        To go back, run `dropscale deploy --undo`";
             return Err(Failure::new(Exit::Failed, text));
         }
     }

@@ -209,6 +209,9 @@ impl<'a> Operator<'a> {
 
     /// Waits until the cluster is worth another look. Returns false after a signal.
     pub async fn wait(&mut self) -> bool {
+        if self.signals.was_received {
+            return false;
+        }
         tokio::select! {
             () = self.signals.receive() => false,
             () = sleep(self.session.spec().timing.poll) => true,

@@ -41,3 +41,18 @@ fn only_snapshots_of_earlier_releases_are_named_for_deletion() {
     }
     site.run("deploy --yes", 0).says("no longer needs these snapshots: a. ");
 }
+
+#[test]
+fn a_signal_ends_the_command_and_says_how_to_go_on() {
+    use rustix::process::{Pid, Signal, kill_process};
+    for signal in [Signal::INT, Signal::TERM] {
+        let site = Site::new(1, "");
+        let mut deploy = site.start("deploy a --yes");
+        deploy.wait_for("Starting");
+        kill_process(Pid::from_child(&deploy.child), signal).unwrap();
+        let ended = deploy.end();
+        assert_eq!(ended.code, Some(1), "{}", ended.text);
+        ended.says("`dropscale deploy --undo`").says("continue");
+        assert!(site.versions().contains(&"snap".to_owned()));
+    }
+}
