@@ -29,6 +29,7 @@ pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Resu
         confirm(args.yes, "A release is running. Continue it?", console)?;
         return follow(&mut Operator::new(controller, session, console)?, session, console, false, None).await;
     }
+    check_price(args, &evaluation, session).await?;
     let deployment = if args.undo {
         let undo = Deployment::undo(observation);
         undo.ok_or_else(|| Failure::new(Exit::Refused, "there is no release to take back"))?
@@ -59,6 +60,17 @@ pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Resu
         return Err(Failure::new(exit_code(&state), outcome(&state)));
     }
     follow(&mut operator, session, console, args.undo, superseded).await
+}
+
+/// Refuses another size if the clones would cost more than the spending limit.
+async fn check_price(args: &DeployArgs, evaluation: &Evaluation, session: &Session) -> Result<(), Failure> {
+    let Some((slug, limit)) = args.size.as_ref().zip(evaluation.policy.max_monthly_cost) else { return Ok(()) };
+    let price = session.client.sizes().await?.into_iter().find(|size| size.slug == *slug).and_then(|size| size.price);
+    let clones = evaluation.observation.count().saturating_sub(1).max(1) as f64;
+    match price {
+        Some(price) if evaluation.observation.cost().monthly + price.monthly * clones <= f64::from(limit) => Ok(()),
+        _ => Err(Refusal::SpendingLimit { limit, is_price_known: price.is_some() }.into()),
+    }
 }
 
 /// Refuses with `--read-only`.

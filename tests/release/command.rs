@@ -56,3 +56,12 @@ fn a_signal_ends_the_command_and_says_how_to_go_on() {
         assert!(site.versions().contains(&"snap".to_owned()));
     }
 }
+
+#[test]
+fn a_size_beyond_the_spending_limit_is_refused_before_anything_is_written() {
+    let site = Site::new(1, "max_monthly_cost = 40");
+    for snapshot in ["", " a"] {
+        site.run(&format!("deploy{snapshot} --size s-4vcpu-8gb --yes"), 3).says("spending limit of $40/mo");
+    }
+    assert!(site.api.is_unchanged());
+}
