@@ -86,6 +86,13 @@ mod tests {
     use crate::scaling::tests::spec;
 
     #[test]
+    fn the_cache_of_a_released_version_is_read() {
+        let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/released/7f3c787");
+        let requests = RequestCache::new(&folder, "https://api", &spec()).load();
+        assert_eq!(requests.samples().iter().map(|sample| sample.value).collect::<Vec<_>>(), [80.0, 81.25]);
+    }
+
+    #[test]
     fn requests_are_kept_for_the_same_cluster_and_written_rarely() {
         let folder = tempfile::tempdir().unwrap();
         let cache = RequestCache::new(&folder.path().join("new"), "https://api", &spec());

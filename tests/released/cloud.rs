@@ -13,8 +13,11 @@ use serde::Deserialize;
 
 use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP};
 
-const RELEASES: [(&str, &str); 2] =
-    [("2f7c62e", include_str!("2f7c62e/cloud.toml")), ("b6bcf51", include_str!("b6bcf51/cloud.toml"))];
+const RELEASES: [(&str, &str); 3] = [
+    ("2f7c62e", include_str!("2f7c62e/cloud.toml")),
+    ("b6bcf51", include_str!("b6bcf51/cloud.toml")),
+    ("7f3c787", include_str!("7f3c787/cloud.toml")),
+];
 
 /// What a killed operation leaves: a clone with these tags, and tags on the base droplet.
 #[derive(Deserialize)]
