@@ -138,7 +138,7 @@ pub enum CliCommand {
     /// Take a droplet out of the load balancer, for example to debug it
     Detach(DropletArgs),
     /// Put a droplet back behind the load balancer
-    Attach(DropletArgs),
+    Attach(AttachArgs),
     /// Power a droplet on
     PowerOn(DropletArgs),
     /// Release a new version to all clones, without downtime
@@ -223,6 +223,20 @@ pub struct DropletArgs {
     pub yes: bool,
 }
 
+/// The arguments of `attach`.
+#[derive(Debug, Clone, Args)]
+pub struct AttachArgs {
+    /// Name or ID of the droplet
+    #[arg(value_name = "NAME|ID", required_unless_present = "all")]
+    pub name: Option<String>,
+    /// Put back all clones that were not taken out on purpose
+    #[arg(long, conflicts_with = "name")]
+    pub all: bool,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
 /// The arguments of `deploy`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct DeployArgs {
@@ -234,6 +248,9 @@ pub struct DeployArgs {
     /// Allow one droplet more than the maximum while clones are replaced
     #[arg(long)]
     pub extra: bool,
+    /// If the base droplet runs another version, let a clone take its place
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub retire_base: Option<bool>,
     /// Go back to the previous version
     #[arg(long, conflicts_with_all = ["snapshot", "size"])]
     pub undo: bool,

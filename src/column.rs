@@ -21,6 +21,8 @@ pub enum Column {
     Address,
     /// How it differs from the others.
     Note,
+    /// The snapshot that it runs.
+    Version,
 }
 
 impl Column {
@@ -31,7 +33,7 @@ impl Column {
         [Self::Status, Self::Role]
             .into_iter()
             .chain(metrics)
-            .chain([Self::Age, Self::Price, Self::Address, Self::Note])
+            .chain([Self::Age, Self::Price, Self::Address, Self::Note, Self::Version])
             .collect()
     }
 
@@ -47,6 +49,7 @@ impl Column {
             Self::Price => "price",
             Self::Address => "address",
             Self::Note => "note",
+            Self::Version => "version",
         }
     }
 
@@ -68,6 +71,7 @@ impl Column {
             Self::Price => "$/MO",
             Self::Address => "ADDRESS",
             Self::Note => "NOTE",
+            Self::Version => "VERSION",
         }
     }
 
@@ -83,6 +87,7 @@ impl Column {
             Self::Price => "monthly price",
             Self::Address => "public IP address",
             Self::Note => "how it differs from the others",
+            Self::Version => "snapshot that it runs",
         }
     }
 }

@@ -23,6 +23,7 @@ pub mod logs;
 pub mod observe;
 pub mod policy;
 mod program;
+pub mod release;
 pub mod scaling;
 mod service;
 pub mod setup;

@@ -2,10 +2,12 @@
 
 /// Returns the candidate that a misspelt word most likely stands for.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let word = word.to_lowercase().replace('-', "_");
+    let plain = |name: &str| name.to_lowercase().replace('-', "_");
+    let word = plain(word);
     let similarity = |candidate: &str| {
+        let candidate = &*plain(candidate);
         // Part of a name, such as `bandwidth` for `outbound_bandwidth`.
-        if word.len() >= 3 && (candidate.contains(&word) || word.contains(candidate)) {
+        if word.len() >= 3 && word != candidate && (candidate.contains(&word) || word.contains(candidate)) {
             return 0.9;
         }
         let edits = strsim::normalized_damerau_levenshtein(&word, candidate);

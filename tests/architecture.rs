@@ -43,6 +43,8 @@ fn imports_point_one_way() {
         }
         let own = place(module).unwrap_or_else(|| unreachable!("docs/architecture.md has no module {module}"));
         let code = text.split("#[cfg(test)]").next().unwrap();
+        // What has moved can still be found in its old place.
+        let code = code.replace("#[doc(hidden)]\npub use crate::", "");
         for import in code.split("crate::").skip(1) {
             let import = import.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap();
             assert!(place(import).is_some_and(|place| place <= own), "{file} imports {import}");
@@ -81,7 +83,7 @@ fn no_two_types_have_the_same_name() {
 
 #[test]
 fn the_pure_modules_have_no_clock_and_no_io() {
-    for module in ["cluster", "policy", "backtest"] {
+    for module in ["cluster", "policy", "release", "backtest"] {
         for (path, text) in sources(&root().join("src").join(module)) {
             for word in ["Timestamp::now", "Instant", "SystemTime", "tokio", "std::fs", "reqwest"] {
                 assert!(!text.contains(word), "{} has {word}", path.display());

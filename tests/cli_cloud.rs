@@ -214,7 +214,7 @@ fn info_and_status_report_a_missing_base_droplet() {
 }
 
 /// Runs the program in a terminal. Returns its exit code and the output.
-fn in_terminal(api: &str, arguments: &[&str], typed: &str) -> (u32, String) {
+pub fn in_terminal(api: &str, arguments: &[&str], typed: &str) -> (u32, String) {
     use portable_pty::{CommandBuilder, PtySize, native_pty_system};
     let home = tempfile::tempdir().unwrap();
     let pair = native_pty_system().openpty(PtySize { rows: 50, cols: 200, pixel_width: 0, pixel_height: 0 }).unwrap();

@@ -185,7 +185,8 @@ fn each_missing_scope_is_named() {
     let optional = ["snapshot:read", "regions:read", "sizes:read", "account:read"];
     for missing in all.iter().filter(|scope| !optional.contains(scope)) {
         let mut scenario = scenario("");
-        scenario.account.scopes = Some(all.iter().filter(|s| *s != missing).map(|s| (*s).to_owned()).collect());
+        scenario.account.scopes =
+            Some(all.iter().chain(&["image:create"]).filter(|s| *s != missing).map(|s| (*s).to_owned()).collect());
         assert_only(&Api::of(&scenario), SOUND, 4, &format!("the token lacks the scope {missing}"), "tokens/new");
     }
 }

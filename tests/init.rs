@@ -82,7 +82,20 @@ fn nothing_is_created_in_a_dry_run_or_without_confirmation() {
     let paths: Vec<&str> = requests.iter().map(|request| request["path"].as_str().unwrap()).collect();
     let id = api.id("web-1");
     let action = format!("/v2/droplets/{id}/actions");
-    assert_eq!((code, paths), (0, vec!["/v2/tags", "/v2/tags/web/resources", "/v2/load_balancers", &action]));
+    assert_eq!(
+        (code, paths),
+        (
+            0,
+            vec![
+                "/v2/tags",
+                "/v2/tags/web/resources",
+                "/v2/tags",
+                "/v2/tags/dropscale-serving:web/resources",
+                "/v2/load_balancers",
+                &action
+            ]
+        )
+    );
     for arguments in [&["init", "--max", "4"][..], &["init", "--yes", "--read-only"]] {
         assert_eq!(home.run(&api, arguments).0, 3, "{arguments:?}");
     }

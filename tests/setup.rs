@@ -63,7 +63,8 @@ impl Account {
     }
 }
 
-const COMPLETE: &str = "web-1 active {\"web\"}, web-lb Some(\"web\"), web-snapshot, web";
+const COMPLETE: &str = "web-1 active {\"dropscale-serving:web\", \"web\"}, web-lb Some(\"dropscale-serving:web\"), web-snapshot, \
+                        dropscale-serving:web, web";
 
 #[tokio::test(start_paused = true)]
 async fn one_droplet_becomes_a_cluster() {
@@ -102,7 +103,11 @@ async fn a_droplet_that_stays_busy_is_powered_on_again() {
         });
     });
     assert!(matches!(account.set_up(true).await, Some(Err(SetupError::Cloud(_)))));
-    assert!(account.resources().starts_with("web-1 active {\"web\"}"), "{}", account.resources());
+    assert!(
+        account.resources().starts_with("web-1 active {\"dropscale-serving:web\", \"web\"}"),
+        "{}",
+        account.resources()
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -171,6 +176,10 @@ async fn a_droplet_is_powered_on_again_when_the_user_stops_the_snapshot() {
         let result = Builder::new(&cloud, &|_| {}).build(&proposal, true, stop).await;
         assert!(result.is_ok() || result == Err(SetupError::Stopped), "{result:?}");
         tokio::time::sleep(PATIENCE).await;
-        assert!(account.resources().starts_with("web-1 active {\"web\"}"), "{seconds}s: {}", account.resources());
+        assert!(
+            account.resources().starts_with("web-1 active {\"dropscale-serving:web\", \"web\"}"),
+            "{seconds}s: {}",
+            account.resources()
+        );
     }
 }

@@ -13,17 +13,21 @@ mod limits;
 mod load;
 mod load_balancer;
 mod log;
+mod lost;
 mod metric;
 mod name;
 mod observation;
 mod outliers;
 mod presence;
 mod problem;
+mod record;
 mod release;
 mod series;
 mod spec;
 mod tag;
 mod time;
+mod verdict;
+mod versions;
 
 pub use backoff::{Backoff, FailureClass};
 pub use bill::{Bill, INVOICE_INTERVAL, InvoiceItem};
@@ -35,12 +39,15 @@ pub use limits::TemporaryLimits;
 pub use load::{Estimate, LoadSample};
 pub use load_balancer::{Health, HealthCheck, LoadBalancer, LoadBalancerId, MAX_MEMBERS_BY_ID, Membership};
 pub use log::{LogEntry, LoggedReason};
+pub use lost::LostTags;
 pub use metric::{Busy, DropletSeries, LoadBalancerSeries, Metric, Projection, Scope, Source, Unit};
 pub use name::{PrefixError, check_prefix, clone_number, free_clone_names};
 pub use observation::{MAX_NEW_DROPLETS, MassFailure, Member, Observation};
 pub use outliers::{Oddity, Outliers, Symptom};
 pub use presence::Presence;
 pub use problem::Problem;
+pub use record::{ReleaseKind, ReleaseRecord};
+pub(crate) use release::{RETIRED_TAG, deploying_tag};
 pub use release::{
     Release, ReleaseState, Trial, Version, parse_releasing, parse_replaces, releasing_tag, replaces_tag,
 };
@@ -50,4 +57,6 @@ pub use tag::{
     DETACHED_TAG, Lock, Marker, Nonce, OperationTag, PROTECT_TAG, Pause, is_reserved_tag, is_unknown_tag,
     ownership_tag, owning_cluster, power_on_tag,
 };
+pub(crate) use tag::{MAX_TAG_LENGTH, SERVING};
 pub use time::{Reading, elapsed};
+pub use verdict::{ReleaseFailure, Verdict};

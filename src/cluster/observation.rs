@@ -9,8 +9,8 @@ use jiff::Timestamp;
 
 use super::{
     Backoff, ClusterSpec, Cost, Droplet, DropletId, DropletStatus, Firewall, Health, Image, LoadBalancer, LoadSample,
-    Lock, Marker, Metric, OperationTag, Pause, Presence, Price, Problem, Reading, Release, Role, Series, Size,
-    TemporaryLimits, Timing, Trial, Version, elapsed,
+    Lock, LostTags, Marker, Metric, OperationTag, Pause, Presence, Price, Problem, Reading, Release, ReleaseRecord,
+    Role, Series, Size, TemporaryLimits, Timing, Trial, elapsed,
 };
 
 /// How long DigitalOcean may take to create a droplet. Restoring a large snapshot takes up to half an hour.
@@ -161,6 +161,8 @@ pub struct Observation {
     pub snapshot: Option<Image>,
     /// The other snapshot of the last release, if it still exists.
     pub other_snapshot: Option<Image>,
+    /// The account's snapshots. Other private images are only read if one is needed.
+    pub snapshots: Arc<[Image]>,
     /// The markers of past scaling, oldest first.
     pub markers: Vec<Marker>,
     /// The locks, oldest first, including expired ones.
@@ -177,6 +179,12 @@ pub struct Observation {
     pub release: Option<Release>,
     /// While a release replaces clones, the number with which it began.
     pub releasing: Option<u32>,
+    /// The records of the last releases, oldest first.
+    pub release_records: Vec<ReleaseRecord>,
+    /// The backoffs of the running release; the last one counts.
+    pub release_backoffs: Vec<Backoff>,
+    /// The tags that another program has taken from the base droplet.
+    pub lost: LostTags,
     /// How the new droplets of a release do, once some of them serve.
     pub trial: Option<Trial>,
     /// The metrics of the load balancer.
@@ -191,6 +199,10 @@ pub struct Observation {
     pub clone_sizes: Vec<Size>,
     /// How many droplets the account may have, if the token may read that.
     pub droplet_limit: Option<u64>,
+    /// How many of the account's droplets are outside the cluster. Only read at the start of a release.
+    pub other_droplets: Option<usize>,
+    /// How many API requests are left this hour.
+    pub requests_left: Option<u32>,
     /// The id of the account, if the token may read it.
     pub account_id: Option<String>,
     /// Missing parts of the cluster and failed requests. Empty if everything is known.
@@ -221,6 +233,7 @@ impl Observation {
             firewalls: Vec::new(),
             snapshot: None,
             other_snapshot: None,
+            snapshots: Arc::default(),
             markers: Vec::new(),
             locks: Vec::new(),
             backoffs: Vec::new(),
@@ -229,6 +242,9 @@ impl Observation {
             presences: Vec::new(),
             release: None,
             releasing: None,
+            release_records: Vec::new(),
+            release_backoffs: Vec::new(),
+            lost: LostTags::default(),
             trial: None,
             cluster_readings: BTreeMap::new(),
             history: Vec::new(),
@@ -236,6 +252,8 @@ impl Observation {
             creation_time: None,
             clone_sizes: Vec::new(),
             droplet_limit: None,
+            other_droplets: None,
+            requests_left: None,
             account_id: None,
             problems: Vec::new(),
         }
@@ -313,52 +331,11 @@ impl Observation {
         self.members.iter().filter(|m| m.serves())
     }
 
-    /// The new droplets of a release whose predecessors still exist.
-    pub fn replacements(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|m| m.replaces.is_some())
-    }
-
-    /// Returns true for a new droplet of a release until its predecessor starts to leave. Until then, both count as one droplet.
-    #[must_use]
-    pub fn is_extra(&self, member: &Member) -> bool {
-        member.replaces.and_then(|id| self.member(id)).is_some_and(|old| !old.is_draining())
-    }
-
-    /// How many droplets a release may add to the maximum.
-    #[must_use]
-    pub fn extra_places(&self) -> usize {
-        usize::from(self.releasing.is_some() && self.release.as_ref().is_some_and(|release| release.has_extra))
-    }
-
-    /// Returns true if a release has replaced the version of this clone.
-    #[must_use]
-    pub fn is_outdated(&self, member: &Member, spec: &ClusterSpec) -> bool {
-        let in_use = self.release.as_ref().map(|release| &release.in_use);
-        member.role == Role::Clone && in_use.is_some_and(|version| version.is_of(&member.droplet, spec) == Some(false))
-    }
-
-    /// Returns the name of an image that a droplet of the cluster was created from, or its id.
-    #[must_use]
-    pub fn image_name(&self, id: u64) -> String {
-        let images = self.members.iter().filter_map(|member| member.droplet.image.as_ref());
-        let images = images.chain(&self.snapshot).chain(&self.other_snapshot);
-        let mut named = images.filter(|image| image.id == id);
-        named.next().map_or_else(|| format!("image {id}"), |image| image.name.clone())
-    }
-
-    /// Returns what new clones are created from.
-    pub fn version_in_use(&self, spec: &ClusterSpec) -> Result<Version, Problem> {
-        if let Some(release) = &self.release {
-            return Ok(release.in_use.clone());
-        }
-        let size = spec.clone.size.as_ref().unwrap_or(&self.require_base(spec)?.droplet.size.slug);
-        Ok(Version { image: self.require_snapshot(spec)?.id, size: size.clone() })
-    }
-
-    /// The size of new clones, unless it is that of the base droplet.
-    #[must_use]
-    pub fn clone_size<'a>(&'a self, spec: &'a ClusterSpec) -> Option<&'a String> {
-        self.release.as_ref().map(|release| &release.in_use.size).or(spec.clone.size.as_ref())
+    /// The running clones outside the load balancer that no person has taken out or protected, and that no operation works on.
+    pub(crate) fn stray_clones(&self, spec: &ClusterSpec) -> impl Iterator<Item = &Member> {
+        let is_intended = |m: &Member| m.droplet.has_tag(super::DETACHED_TAG) || m.droplet.is_protected(spec);
+        let clones = self.members.iter().filter(|m| m.role == Role::Clone && self.load_balancer.is_some());
+        clones.filter(move |m| m.is_active() && !m.attached && !m.is_unfinished() && !is_intended(m))
     }
 
     /// The clones that DigitalOcean is still creating.
@@ -391,6 +368,12 @@ impl Observation {
         self.can_spare_all(&BTreeSet::from([id]), min)
     }
 
+    /// Like [`Self::can_spare`], for scaling: a new droplet of a release and its predecessor count as one.
+    pub(crate) fn can_scale_down(&self, id: DropletId, min: usize) -> bool {
+        let extra = self.members.iter().filter(|new| self.is_extra(new) && new.replaces != Some(id));
+        self.can_spare_all(&extra.map(|new| new.droplet.id).chain([id]).collect(), min)
+    }
+
     /// Returns true if enough droplets serve without these ones.
     #[must_use]
     pub fn can_spare_all(&self, ids: &BTreeSet<DropletId>, min: usize) -> bool {
@@ -412,8 +395,9 @@ impl Observation {
     pub fn removable(&self, spec: &ClusterSpec, is_requested: bool) -> impl Iterator<Item = &Member> {
         let is_idle = move |m: &Member| is_requested && !m.is_unfinished() && (m.is_off() || m.is_active());
         let is_removable = move |m: &&Member| m.role == Role::Clone && (m.is_in_rotation() || is_idle(m));
-        let in_release: BTreeSet<DropletId> =
-            self.replacements().flat_map(|m| [Some(m.droplet.id), m.replaces]).flatten().collect();
+        let pairs = self.replacements().flat_map(|m| [Some(m.droplet.id), m.replaces]);
+        let kept = self.kept_clone(spec).filter(|_| !is_requested);
+        let in_release: BTreeSet<DropletId> = pairs.chain([kept]).flatten().collect();
         let is_free = move |m: &&Member| !m.droplet.is_protected(spec) && !in_release.contains(&m.droplet.id);
         self.members.iter().filter(is_removable).filter(is_free)
     }
@@ -494,12 +478,17 @@ impl Observation {
         Some((Reading { value, at }, readings.len()))
     }
 
+    /// The size with this slug, if it is known.
+    pub(crate) fn size(&self, slug: &str) -> Option<&Size> {
+        let of_members = self.members.iter().map(|member| &member.droplet.size);
+        self.clone_sizes.iter().chain(of_members).find(|size| size.slug == slug)
+    }
+
     /// The price of a new clone, if it is known.
     #[must_use]
     pub fn clone_price(&self, spec: &ClusterSpec) -> Option<Price> {
-        let of_members = self.members.iter().map(|member| &member.droplet.size);
         match self.clone_size(spec) {
-            Some(slug) => self.clone_sizes.iter().chain(of_members).find(|size| size.slug == *slug)?.price,
+            Some(slug) => self.size(slug)?.price,
             None => self.base_member()?.droplet.size.price,
         }
     }
@@ -507,9 +496,12 @@ impl Observation {
     /// The highest price of a new clone, since only a fallback size may be available. `None` if a price is unknown.
     #[must_use]
     pub fn highest_clone_price(&self, spec: &ClusterSpec) -> Option<Price> {
-        let price_of = |slug: &String| self.clone_sizes.iter().find(|size| size.slug == *slug)?.price;
-        let fallbacks = spec.clone.fallback_sizes.iter().map(price_of);
-        let prices: Option<Vec<Price>> = fallbacks.chain([self.clone_price(spec)]).collect();
+        self.highest_price(self.clone_price(spec), &spec.clone.fallback_sizes)
+    }
+
+    /// The highest of a price and those of these sizes. `None` if one is unknown.
+    pub(crate) fn highest_price(&self, price: Option<Price>, sizes: &[String]) -> Option<Price> {
+        let prices: Option<Vec<Price>> = sizes.iter().map(|slug| self.size(slug)?.price).chain([price]).collect();
         prices?.into_iter().max_by(|a, b| a.monthly.total_cmp(&b.monthly))
     }
 

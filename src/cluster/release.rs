@@ -4,7 +4,10 @@
 //! | tag | on | means |
 //! |---|---|---|
 //! | `dropscale-release:<prefix>:<number>:<state>:<image>:<size>:<image>:<size>` | base | the version in use and the other one; the highest number counts |
-//! | `dropscale:releasing:<prefix>:<number>:<unix>` | base | clones are being replaced. Earlier versions of dropscale change nothing meanwhile |
+//! | `dropscale:deploying:<prefix>:<number>:<unix>` | base | clones are being replaced. Earlier versions of dropscale change nothing meanwhile |
+//! | `dropscale:releasing:<prefix>:<number>:<unix>` | base | the same, from a version that keeps no [`super::ReleaseRecord`] |
+//! | `dropscale:backoff:<prefix>_release:…` | base | steps of the release failed. Unlike the cluster's backoff, it does not delay scaling |
+//! | `dropscale-retired` | base | a release took it out of the load balancer |
 //! | `dropscale-replaces:<droplet>:<unix>` | clone | it takes the place of this droplet |
 
 use std::collections::BTreeMap;
@@ -14,6 +17,9 @@ use serde::Serialize;
 
 use super::tag::parse_unix_seconds;
 use super::{ClusterSpec, Droplet, DropletId};
+
+/// The tag of a base droplet that a release has taken out of the load balancer.
+pub(crate) const RETIRED_TAG: &str = "dropscale-retired";
 
 /// What a clone is created from.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -34,11 +40,9 @@ impl Version {
     }
 
     /// Parses image and size.
-    fn parse<'a>(parts: &mut impl Iterator<Item = &'a str>) -> Option<Self> {
-        Some(Self {
-            image: parts.next()?.parse().ok()?,
-            size: parts.next().filter(|size| !size.is_empty())?.to_owned(),
-        })
+    pub(super) fn parse<'a>(parts: &mut impl Iterator<Item = &'a str>) -> Option<Self> {
+        let (image, size) = (parts.next()?, parts.next().filter(|size| !size.is_empty())?);
+        Some(Self { image: image.parse().ok()?, size: size.to_owned() })
     }
 }
 
@@ -101,6 +105,11 @@ impl Release {
         format!("dropscale-release:{prefix}:{number}:{word}:{image}:{size}:{}:{}{extra}", other.image, other.size)
     }
 
+    /// The version that the clones get.
+    pub(crate) fn target(&self) -> &Version {
+        if self.state == ReleaseState::Trial { &self.other } else { &self.in_use }
+    }
+
     /// The release after the new version has passed its trial.
     #[must_use]
     pub fn accepted(&self) -> Self {
@@ -120,15 +129,21 @@ impl Release {
 }
 
 /// The tag on the base droplet while clones are replaced, beginning with the release of this number.
+pub(crate) fn deploying_tag(prefix: &str, number: u32, at: Timestamp) -> String {
+    format!("dropscale:deploying:{prefix}:{number}:{}", at.as_second())
+}
+
+/// The tag of a running release that earlier versions of dropscale continue, too.
 #[must_use]
 pub fn releasing_tag(prefix: &str, number: u32, at: Timestamp) -> String {
     format!("dropscale:releasing:{prefix}:{number}:{}", at.as_second())
 }
 
-/// Parses [`releasing_tag`].
+/// Parses the tag of a running release, in both forms.
 #[must_use]
 pub fn parse_releasing(prefix: &str, tag: &str) -> Option<(u32, Timestamp)> {
-    let rest = tag.strip_prefix("dropscale:releasing:")?.strip_prefix(prefix)?.strip_prefix(':')?;
+    let rest = tag.strip_prefix("dropscale:deploying:").or_else(|| tag.strip_prefix("dropscale:releasing:"))?;
+    let rest = rest.strip_prefix(prefix)?.strip_prefix(':')?;
     let (number, at) = rest.split_once(':')?;
     Some((number.parse().ok()?, parse_unix_seconds(at)?))
 }

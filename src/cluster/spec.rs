@@ -53,6 +53,11 @@ impl ClusterSpec {
         ownership_tag(&self.tag, &self.clone_prefix)
     }
 
+    /// Stands for the clone prefix in the backoff of a release. No clone prefix contains `_`.
+    pub(crate) fn release_prefix(&self) -> String {
+        format!("{}_release", self.clone_prefix)
+    }
+
     /// Returns true for the tags that only a base droplet gets.
     #[must_use]
     pub fn is_base_tag(&self, tag: &str) -> bool {

@@ -10,6 +10,7 @@
 //! | `dropscale:draining:<unix>:<nonce>` | clone | being removed |
 //! | `dropscale:protect` | any | never removed |
 //! | `dropscale-detached` | clone | a person took it out of the load balancer; ends its protection when it is put back |
+//! | `dropscale-serving:<cluster tag>` | base, clone | the load balancer that `init` created sends it requests |
 //! | `scaling-<prefix>-<unix>` | base | `scale.go`'s marker: the cluster was scaled at that second |
 //! | `dropscale:claim:<prefix>:<unix>:<nonce><host>` | base | the lock: a controller on this machine operates on the cluster |
 //! | `dropscale:backoff:<prefix>:<until>:<failures>:<class>` | base | operations failed; automatic ones wait |
@@ -34,8 +35,15 @@ use super::legacy::LEAVING;
 use super::limits::TemporaryLimits;
 use super::log::LOG;
 use super::presence::SEEN;
-use super::release::{REPLACES, parse_releasing};
+use super::record::RECORD;
+use super::release::{REPLACES, RETIRED_TAG, parse_releasing};
 use super::{Backoff, DropletId, elapsed};
+
+/// The most characters that DigitalOcean accepts in a tag.
+pub(crate) const MAX_TAG_LENGTH: usize = 255;
+
+/// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag follows.
+pub(crate) const SERVING: &str = "dropscale-serving:";
 
 /// A droplet with this tag is never removed.
 pub const PROTECT_TAG: &str = "dropscale:protect";
@@ -46,8 +54,8 @@ pub const DETACHED_TAG: &str = "dropscale-detached";
 /// Returns true for the tags in which dropscale and `scale.go` store their state. Users must not choose them for a cluster.
 #[must_use]
 pub fn is_reserved_tag(tag: &str) -> bool {
-    let starts = ["dropscale:", "dropscale-release:", REPLACES, SEEN, LOG, "scaling-"];
-    starts.iter().any(|start| tag.starts_with(start)) || tag == DETACHED_TAG
+    let starts = ["dropscale:", "dropscale-release:", RECORD, REPLACES, SERVING, SEEN, LOG, "scaling-"];
+    starts.iter().any(|start| tag.starts_with(start)) || [DETACHED_TAG, RETIRED_TAG].contains(&tag)
 }
 
 /// The tag of the clones that dropscale created for a cluster. It is set in the create request and never removed.
@@ -285,6 +293,11 @@ pub struct OperationTag {
 }
 
 impl OperationTag {
+    /// Stands in a plan for the tag that the operation will have.
+    pub(crate) fn placeholder(at: Timestamp) -> Self {
+        Self { at, nonce: Nonce::new(0) }
+    }
+
     /// Parses the tag of a clone that is being added.
     #[must_use]
     pub fn parse_pending(tag: &str) -> Option<Self> {

@@ -66,7 +66,7 @@ impl AutoRun {
     }
 
     fn text(&self, session: &Session, console: Console) -> String {
-        let status = text::status(session.spec(), status::status(&self.evaluation, session), console.style);
+        let status = text::status(status::status(&self.evaluation, session), console.style);
         format!("{status}{}", describe(&self.result, console))
     }
 }

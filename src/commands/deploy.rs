@@ -1,200 +1,206 @@
 //! `deploy`: releases a new version to all clones, and waits until that has ended. Any machine that scales the cluster continues if this
 //! one stops.
 
-use std::collections::BTreeSet;
-
 use serde_json::json;
 
-use super::scale::{CONFIRMED, Operator, Preview, confirm, exit_code, outcome};
+use super::scale::{CONFIRMED, Preview, reporter};
 use crate::cli::DeployArgs;
-use crate::cloud::{ApiRequest, Cloud};
-use crate::cluster::{Image, Observation, ReleaseState};
+use crate::cloud::ApiRequest;
+use crate::cluster::{Droplet, Image, Observation};
 use crate::observe::find_image;
-use crate::policy::{Refusal, next_release_step};
+use crate::policy::{NotReleased, Refusal};
 use crate::program::Stream;
-use crate::program::console::Console;
+use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
-use crate::scaling::{Change, Deployment, Operation, Outcome, Plan};
-use crate::setup::{Builder, SNAPSHOT_TIME};
-use crate::worker::Evaluation;
+use crate::program::signals::Signals;
+use crate::release::{Deployment, ReleaseProgress, Rollout, describe_end, unused_snapshots};
+use crate::scaling::{Change, OperationKind, Plan};
+use crate::setup::{Builder, SNAPSHOT_TIME, SetupError, unused_name};
+use crate::text::capitalize;
+use crate::worker::{ReleaseEnd, ReleaseError};
 
 /// Runs the command.
 pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+    let command = DeployCommand { args, session, console };
     let mut controller = session.scaling_controller();
-    let evaluation = controller.evaluate().await?;
-    let observation = &evaluation.observation;
-    if observation.releasing.is_some() && args.snapshot.is_none() && !args.undo && !session.dry_run {
-        require_changes(session)?;
-        confirm(args.yes, "A release is running. Continue it?", console)?;
-        return follow(&mut Operator::new(controller, session, console)?, session, console, false, None).await;
-    }
-    check_price(args, &evaluation, session).await?;
-    let deployment = if args.undo {
-        let undo = Deployment::undo(observation);
-        undo.ok_or_else(|| Failure::new(Exit::Refused, "there is no release to take back"))?
-    } else {
-        let Some(image) = find_or_take_snapshot(args, observation, session, console).await? else {
-            return Ok(Exit::Done);
-        };
-        start(args, &image, observation, session)?
+    let mut observation = controller.read_for_release().await?;
+    let deployment = command.read_request(&mut observation).await?;
+    let mut deployment = command.offer_retirement(deployment, &observation);
+    let base = &observation.require_base(session.spec()).map_err(Refusal::from)?.droplet;
+    let plan = match command.plan(&deployment, &observation) {
+        Err(Refusal::NotReleased(nothing @ NotReleased::InUse { .. })) => {
+            return command.report(Exit::Done, &nothing.to_string(), &observation);
+        }
+        plan => plan?,
     };
-    let (spec, release) = (session.spec(), &deployment.release);
-    let mut clones = observation.members.iter().filter(|member| crate::policy::is_replaceable(member, spec));
-    if release.in_use == release.other
-        && observation.releasing.is_none()
-        && clones.all(|clone| release.in_use.is_of(&clone.droplet, spec) == Some(true))
-    {
-        return super::pause::report(&format!("{} is in use already", deployment.snapshot), console);
-    }
-    let change = Change::Deploy(deployment);
-    let plan = change.plan(observation, session.spec(), &evaluation.policy, CONFIRMED)?;
-    let question = change.kind().questions[0];
-    if !Preview::new(&plan, console.style).confirm(args.yes, question, Stream::Out, session, console)? {
+    if !command.confirm(plan, &deployment, base)? {
         return Ok(Exit::Done);
     }
-    let superseded = observation.release.as_ref().map(|release| release.other.image);
-    let mut operator = Operator::new(controller, session, console)?;
-    let state = operator.scale(Operation::requested(change), &evaluation).await?;
-    if !state.outcome.as_ref().is_some_and(Outcome::is_done) {
-        return Err(Failure::new(exit_code(&state), outcome(&state)));
+    let mut signals = Signals::listen()?;
+    if deployment.is_fresh {
+        deployment.release.other.image = command.take_snapshot(base, &deployment.snapshot, &mut signals).await?.id;
     }
-    follow(&mut operator, session, console, args.undo, superseded).await
+    let stop = async {
+        signals.receive().await;
+        console.note("Stopping");
+    };
+    let end = controller.release(&deployment, &|text| command.say(text), reporter(console), stop).await;
+    session.flush_journal(console);
+    command.conclude(end, &deployment)
 }
 
-/// Refuses another size if the clones would cost more than the spending limit.
-async fn check_price(args: &DeployArgs, evaluation: &Evaluation, session: &Session) -> Result<(), Failure> {
-    let Some((slug, limit)) = args.size.as_ref().zip(evaluation.policy.max_monthly_cost) else { return Ok(()) };
-    let price = session.client.sizes().await?.into_iter().find(|size| size.slug == *slug).and_then(|size| size.price);
-    let clones = evaluation.observation.count().saturating_sub(1).max(1) as f64;
-    match price {
-        Some(price) if evaluation.observation.cost().monthly + price.monthly * clones <= f64::from(limit) => Ok(()),
-        _ => Err(Refusal::SpendingLimit { limit, is_price_known: price.is_some() }.into()),
-    }
-}
-
-/// Refuses with `--read-only`.
-fn require_changes(session: &Session) -> Result<(), Refusal> {
-    if session.config.read_only { Err(Refusal::ReadOnly) } else { Ok(()) }
-}
-
-/// Returns the snapshot to release. Takes a new one if none is named, except in a dry run.
-async fn find_or_take_snapshot(
-    args: &DeployArgs,
-    observation: &Observation,
-    session: &Session,
+struct DeployCommand<'a> {
+    args: &'a DeployArgs,
+    session: &'a Session,
     console: Console,
-) -> Result<Option<Image>, Failure> {
-    if let Some(name) = &args.snapshot {
-        return Ok(Some(find_image(&*session.client, name).await?.map_err(Refusal::from)?));
-    }
-    let base = &observation.require_base(session.spec()).map_err(Refusal::from)?.droplet;
-    let name = format!("{}-{}", session.spec().clone_prefix, observation.at.strftime("%Y%m%d-%H%M"));
-    let text = format!(
-        "Take snapshot {name} of {} and release it to all clones. The snapshot takes {SNAPSHOT_TIME}.\n",
-        base.name
-    );
-    if session.dry_run {
-        let requests = vec![ApiRequest::take_snapshot(base.id, &name)];
-        let preview = Preview { document: json!({ "requests": requests }), requests, text, warnings: Vec::new() };
-        preview.confirm(args.yes, "", Stream::Out, session, console)?;
-        return Ok(None);
-    }
-    require_changes(session)?;
-    console.note(text.trim_end());
-    confirm(args.yes, "Take it?", console)?;
-    let report = |text: &str| console.note(text);
-    let image = Builder::new(&*session.client, &report).take_snapshot(base, &name).await;
-    image.map(Some).map_err(|error| Failure::new(Exit::Failed, error.to_string()))
 }
 
-/// Returns the release that tries this snapshot.
-fn start(
-    args: &DeployArgs,
-    image: &Image,
-    observation: &Observation,
-    session: &Session,
-) -> Result<Deployment, Failure> {
-    let in_use = observation.version_in_use(session.spec()).map_err(Refusal::from)?;
-    let size = args.size.as_ref().unwrap_or(&in_use.size).clone();
-    Ok(Deployment::start(image, &size, args.extra, in_use, observation))
-}
-
-/// Makes the steps of the release until it has ended.
-async fn follow(
-    operator: &mut Operator<'_>,
-    session: &Session,
-    console: Console,
-    is_undo: bool,
-    superseded: Option<u64>,
-) -> Result<Exit, Failure> {
-    loop {
-        // A failing API may recover.
-        if !operator.signals.was_received
-            && let Ok(evaluation) = operator.controller.evaluate().await
-        {
-            let Some(step) = next_release_step(&evaluation.observation, session.spec()) else {
-                let mut unused = unused_snapshots(&evaluation.observation, session).await;
-                unused.retain(|image| Some(image.id) == superseded);
-                return report(&evaluation, &unused, console, is_undo);
-            };
-            tracing::debug!(?step, "next step of the release");
-            match evaluation.plan_requested_release(session.spec()) {
-                Some(Plan { change: Change::Recover, .. }) => {
-                    operator.clean_up(&evaluation).await?;
-                    continue;
-                }
-                Some(plan) => {
-                    console.note(&plan.text);
-                    let state = operator.run(Operation::requested(plan.change)).await?;
-                    console.note(outcome(&state));
-                    continue;
-                }
-                None => {}
+impl DeployCommand<'_> {
+    /// Returns what the arguments ask for. A snapshot that has to be taken is added to the observation, so that it can be planned with.
+    async fn read_request(&self, observation: &mut Observation) -> Result<Deployment, Failure> {
+        let (args, spec, size) = (self.args, self.session.spec(), self.args.size.as_deref());
+        let running =
+            Deployment::resume(observation).filter(|running| size.is_none_or(|size| size == running.version().size));
+        let deployment = match (&args.snapshot, running) {
+            _ if args.undo => Deployment::undo(observation).ok_or_else(|| {
+                Failure::new(
+                    Exit::Refused,
+                    "there is no release to take back. `dropscale deploy NAME` releases any snapshot",
+                )
+            })?,
+            (Some(name), _) => {
+                let image = find_image(&*self.session.client, name).await?;
+                Deployment::of(&image.map_err(|_| no_snapshot(name, observation))?, size, observation, spec)?
             }
+            (None, Some(running)) => running,
+            (None, None) => {
+                let image = self.expected_snapshot(observation)?;
+                observation.snapshots = observation.snapshots.iter().chain([&image]).cloned().collect();
+                Deployment { is_fresh: true, ..Deployment::of(&image, size, observation, spec)? }
+            }
+        };
+        Ok(deployment.with_options(args.extra, args.retire_base))
+    }
+
+    /// The snapshot of the base droplet as it will be, except for its id.
+    fn expected_snapshot(&self, observation: &Observation) -> Result<Image, Refusal> {
+        let spec = self.session.spec();
+        let base = &observation.require_base(spec)?.droplet;
+        let name = format!("{}-{}", spec.clone_prefix, observation.at.strftime("%Y%m%d-%H%M"));
+        Ok(Image {
+            id: 0,
+            name: unused_name(&name, |name| observation.snapshots.iter().any(|image| image.name == name)),
+            distribution: None,
+            created_at: Some(observation.at),
+            regions: vec![base.region.clone()],
+            min_disk_gib: base.size.disk_gib,
+            droplet: Some(base.id),
+        })
+    }
+
+    fn plan(&self, deployment: &Deployment, observation: &Observation) -> Result<Plan, Refusal> {
+        let policy = self.session.policy().in_force(observation);
+        Change::Deploy(deployment.clone()).plan(observation, self.session.spec(), &policy, CONFIRMED)
+    }
+
+    /// Asks in a terminal whether a clone should take the place of a base droplet with another version.
+    fn offer_retirement(&self, deployment: Deployment, observation: &Observation) -> Deployment {
+        let Self { args, session, console } = *self;
+        let may_ask = console.can_ask && !args.yes && !session.dry_run && !session.config.read_only;
+        let policy = session.policy().in_force(observation);
+        let question = "The base droplet would go on serving another version. Let a clone take its place?";
+        let retiring = deployment.with_retirement(observation, session.spec(), &policy);
+        retiring.filter(|_| may_ask && console.confirm(question).is_ok()).unwrap_or(deployment)
+    }
+
+    /// Shows the plan and asks for confirmation. Returns false in a dry run.
+    fn confirm(&self, mut plan: Plan, deployment: &Deployment, base: &Droplet) -> Result<bool, Failure> {
+        let name = &deployment.snapshot;
+        if deployment.is_fresh {
+            plan.text = format!(
+                "Take snapshot {name} of {} while it runs. That takes {SNAPSHOT_TIME}.\n{}",
+                base.name, plan.text
+            );
+            plan.requests = vec![ApiRequest::take_snapshot(base.id, name)];
         }
-        if !operator.wait().await {
-            let text = "the release continues when a machine scales the cluster, or with the next `dropscale deploy`. \
-                        To go back, run `dropscale deploy --undo`";
-            return Err(Failure::new(Exit::Failed, text));
+        for text in plan.warnings.iter_mut().chain([&mut plan.text]) {
+            *text = self.session.command_flags.complete(text);
         }
+        let mut preview = Preview::new(&plan, self.console.style);
+        preview.document["plan"]["text"] = json!(plan.text);
+        preview.document["plan"]["version"] = json!({ "snapshot": name, "size": deployment.version().size });
+        preview.document["requests"] = json!(plan.requests);
+        preview.confirm(self.args.yes, OperationKind::DEPLOY.questions[0], Stream::Out, self.session, self.console)
+    }
+
+    async fn take_snapshot(&self, base: &Droplet, name: &str, signals: &mut Signals) -> Result<Image, Failure> {
+        let say = |text: &str| self.say(text);
+        let builder = Builder::new(&*self.session.client, &say);
+        let result = tokio::select! {
+            result = builder.take_new_snapshot(base, name) => result,
+            () = signals.receive() => Err(SetupError::Stopped),
+        };
+        let later = format!("Nothing was released. If the snapshot appears, `dropscale deploy {name}` releases it");
+        result.map_err(|error| match error {
+            SetupError::Cloud(error) if !error.is_transient() => error.into(),
+            SetupError::Cloud(error) => Failure::new(Exit::Failed, format!("{error}. {later}")),
+            SetupError::Stopped => Failure::new(Exit::Failed, format!("stopped. {later}")),
+            _ => Failure::new(Exit::Failed, "DigitalOcean could not take the snapshot. Run the command again"),
+        })
+    }
+
+    fn say(&self, text: &str) {
+        self.console.note(&safe(&self.session.command_flags.complete(text), self.console.style));
+    }
+
+    /// Shows how the release has ended, or where it was left.
+    fn conclude(
+        &self,
+        ReleaseEnd { result, observation }: ReleaseEnd,
+        deployment: &Deployment,
+    ) -> Result<Exit, Failure> {
+        let (spec, policy) = (self.session.spec(), self.session.policy());
+        let running = observation.as_ref().and_then(|observation| Rollout::running(observation, spec, policy));
+        let (exit, why) = match (result, &observation) {
+            (Ok(()), Some(seen)) => return self.report(Exit::Done, &describe_end(seen, spec), seen),
+            (Err(ReleaseError::NotInUse), Some(seen)) => {
+                return self.report(Exit::Failed, &deployment.describe_failure(seen, spec), seen);
+            }
+            (Err(ReleaseError::Refused(refusal)), _) => return Err(refusal.into()),
+            (Err(ReleaseError::Blocked(why)), _) => (Exit::Failed, format!("giving up: {why}")),
+            (Err(ReleaseError::Unauthorized(error)), _) => (Exit::Unauthorized, error.explain()),
+            _ => (Exit::Failed, "stopped".to_owned()),
+        };
+        let rest = running.filter(|running| deployment.is_part_of(running)).map_or_else(
+            || "the release has not started".to_owned(),
+            |running| {
+                let back = if running.is_judged() { ". To go back, run `dropscale deploy --undo`" } else { "" };
+                format!("the release has not ended: {}{back}", running.continuation())
+            },
+        );
+        Err(Failure::new(exit, safe(&format!("{why}. {}", capitalize(&rest)), self.console.style)))
+    }
+
+    fn report(&self, exit: Exit, text: &str, observation: &Observation) -> Result<Exit, Failure> {
+        let spec = self.session.spec();
+        let unused = unused_snapshots(observation, spec);
+        if !unused.is_empty() {
+            let (names, ids): (Vec<&str>, Vec<String>) =
+                unused.iter().map(|image| (&*image.name, image.id.to_string())).unzip();
+            let (names, ids) = (names.join(", "), ids.join(" "));
+            self.say(&format!("This cluster no longer needs these snapshots: {names}. To delete them, run `doctl compute snapshot delete {ids}`"));
+        }
+        let progress = ReleaseProgress::new(observation, spec, &self.session.policy().in_force(observation));
+        let document = || json!({ "success": exit == Exit::Done, "msg": text, "release": observation.release, "progress": progress });
+        let line = |text: &str| safe(text, self.console.style) + "\n";
+        self.console.show(document, || line(text) + &line(&progress.serving()))?;
+        Ok(exit)
     }
 }
 
-/// Returns the snapshots of the base droplet that no droplet, no release and no configuration needs. The one before the release stays,
-/// so that it can be taken back.
-async fn unused_snapshots(observation: &Observation, session: &Session) -> Vec<Image> {
-    let Some(release) = &observation.release else { return Vec::new() };
-    let images = observation.members.iter().filter_map(|member| Some(member.droplet.image.as_ref()?.id));
-    let needed: BTreeSet<u64> = images.chain([release.in_use.image, release.other.image]).collect();
-    let is_unused = |image: &Image| {
-        let is_configured = [&image.name, &image.id.to_string()].contains(&&session.spec().snapshot);
-        image.droplet.is_some() && image.droplet == observation.base && !needed.contains(&image.id) && !is_configured
-    };
-    // Without an answer, there is nothing to say.
-    session.client.snapshots().await.unwrap_or_default().into_iter().filter(is_unused).collect()
-}
-
-/// Shows how the release ended.
-fn report(evaluation: &Evaluation, unused: &[Image], console: Console, is_undo: bool) -> Result<Exit, Failure> {
-    let release = evaluation.observation.release.as_ref();
-    let is_accepted = release.is_some_and(|release| release.state == ReleaseState::Accepted);
-    let name = release.map(|release| evaluation.observation.image_name(release.in_use.image)).unwrap_or_default();
-    let text = match (is_accepted, is_undo) {
-        (true, _) => format!("{name} runs on all clones"),
-        (false, true) => format!("{name} is in use again"),
-        (false, false) => format!("the new version does not work, so {name} is in use again"),
-    };
-    let is_success = is_accepted || is_undo;
-    let document = || json!({ "success": is_success, "msg": text, "release": release });
-    if !unused.is_empty() {
-        let ids: Vec<String> = unused.iter().map(|image| image.id.to_string()).collect();
-        console.note(&format!(
-            "This cluster no longer needs these snapshots: {}. To delete them, run `doctl compute snapshot delete {}`",
-            unused.iter().map(|image| image.name.as_str()).collect::<Vec<_>>().join(", "),
-            ids.join(" "),
-        ));
-    }
-    console.show(document, || format!("{text}\n"))?;
-    Ok(if is_success { Exit::Done } else { Exit::Failed })
+fn no_snapshot(name: &str, observation: &Observation) -> Failure {
+    let similar = crate::suggest::did_you_mean(name, observation.snapshots.iter().map(|image| image.name.as_str()));
+    let advice = if similar.is_empty() { ": `doctl compute snapshot list` shows all" } else { &similar };
+    Failure::new(Exit::Usage, format!("there is no snapshot {name:?}{advice}"))
 }

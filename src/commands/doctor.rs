@@ -17,7 +17,7 @@ use crate::policy::Refusal;
 use crate::program::console::{Console, Style, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
-use crate::scaling::{Level, OperationState, expired_tags, has_unfinished};
+use crate::scaling::{Change, Level, Operation, OperationState, expired_tags, has_unfinished};
 use crate::worker::Evaluation;
 
 /// Runs the command.
@@ -46,8 +46,9 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     if let Some(lock) = observation.lock().filter(|_| args.fix && is_half_done) {
         return Err(Refusal::in_flight(lock, observation.at).into());
     }
+    let has_lost_tags = !observation.lost.restorable.is_empty();
     let has_expired_tags = !expired_tags(observation, session.spec(), session.policy()).is_empty();
-    if !args.fix || session.dry_run || !(has_expired_tags || has_unfinished(observation)) {
+    if !args.fix || session.dry_run || !(has_expired_tags || has_unfinished(observation) || has_lost_tags) {
         console.show(|| document(&found, None), || report(&found, session, console.style))?;
         return Ok(exit_code(&found));
     }
@@ -59,7 +60,10 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     }
     confirm(args.yes, "Finish interrupted operations, and delete expired tags?", console)?;
     let mut operator = Operator::new(controller, session, console)?;
-    let operation = operator.clean_up(&evaluation).await?;
+    let mut operation = operator.clean_up(&evaluation).await?;
+    if operation.is_none() && has_lost_tags {
+        operation = Some(operator.run(Operation::requested(Change::Replace)).await?);
+    }
     let found = check(session, &operator.controller.evaluate().await?).await;
     let text = || {
         let result = operation.as_ref().map_or_else(String::new, |operation| result(operation, console.style));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future;
@@ -15,11 +16,14 @@ use super::text::{Cell, TextTable, plain};
 use crate::cli::{Global, HistoryArgs, OutputFormat};
 use crate::cloud::digitalocean::{Client, ClientOptions};
 use crate::cloud::{ActionStatus, Cloud, CloudErrorKind, DropletAction};
-use crate::cluster::{DropletId, LogEntry, elapsed, format_duration, plural};
+use crate::cluster::{DropletId, LogEntry, ReleaseRecord, elapsed, format_duration, plural};
 use crate::config::{self, Config, Environment};
 use crate::journal::{self, Record, RecordKind, Tail};
+use crate::observe::{MetricSelection, Observer};
 use crate::program::console::{Console, Ink, Style, safe};
 use crate::program::exit::{Exit, Failure};
+use crate::release::PastRelease;
+use crate::scaling::OperationKind;
 
 /// The timeout for reading the cloud. After that, only the journal is shown.
 const CLOUD_TIMEOUT: Duration = Duration::from_secs(15);
@@ -40,6 +44,7 @@ struct CloudHistory {
     actions: Vec<DropletAction>,
     /// The cluster's log.
     log: Vec<LogEntry>,
+    releases: Vec<PastRelease>,
 }
 
 /// Something that happened.
@@ -50,6 +55,7 @@ enum HistoryEntry {
     Action(DropletAction, String),
     /// A scaling that the journal does not know.
     Scaling(LogEntry),
+    Release(Box<PastRelease>),
 }
 
 /// Runs the command.
@@ -165,7 +171,7 @@ fn cannot_read(folder: &Path, error: &io::Error) -> Failure {
 async fn read_cloud(config: &Config, global: &Global, environment: &Environment, console: Console) -> CloudHistory {
     let read = async {
         let token = config::token(&global.flags, environment)?;
-        let client = Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?;
+        let client = Arc::new(Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?);
         let tag = &config.cluster().spec.tag;
         let (droplets, account, actions, tags) =
             future::join4(client.droplets(tag), client.account(), client.recent_actions(), client.tags()).await;
@@ -176,8 +182,15 @@ async fn read_cloud(config: &Config, global: &Global, environment: &Environment,
             Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => Vec::new(),
             actions => actions?,
         };
+        let (spec, mut releases) = (&config.cluster().spec, Vec::new());
+        if tags.iter().any(|tag| ReleaseRecord::parse(&spec.clone_prefix, &tag.name).is_some()) {
+            match Box::pin(Observer::new(client, Arc::clone(spec), MetricSelection::default()).read()).await {
+                Ok(observation) => releases = PastRelease::all(&observation),
+                Err(error) => console.warn(&format!("showing no releases: {}", error.explain())),
+            }
+        }
         let droplets = droplets?.into_iter().map(|droplet| (droplet.id, droplet.name)).collect();
-        Ok(CloudHistory { account: account.ok().and_then(|account| account.id), droplets, actions, log })
+        Ok(CloudHistory { account: account.ok().and_then(|account| account.id), droplets, actions, log, releases })
     };
     let result = timeout(CLOUD_TIMEOUT, read).await.unwrap_or_else(|_| {
         Err(Failure::new(Exit::Failed, format!("no response within {}", format_duration(CLOUD_TIMEOUT))))
@@ -204,6 +217,7 @@ fn merge(records: Vec<Record>, cloud: CloudHistory) -> Vec<HistoryEntry> {
     };
     entries.extend(cloud.log.into_iter().filter(|entry| !is_recorded(entry)).map(HistoryEntry::Scaling));
     entries.extend(records.into_iter().map(|record| HistoryEntry::Step(Box::new(record))));
+    entries.extend(cloud.releases.into_iter().map(Box::new).map(HistoryEntry::Release));
     entries.sort_by_key(HistoryEntry::at);
     entries
 }
@@ -214,6 +228,7 @@ impl HistoryEntry {
             Self::Step(record) => record.at,
             Self::Action(action, _) => action.started_at,
             Self::Scaling(entry) => entry.at,
+            Self::Release(release) => release.record.at,
         }
     }
 
@@ -234,6 +249,7 @@ impl HistoryEntry {
                 "action": action,
             }),
             Self::Scaling(entry) => json!({ "source": "log", "at": entry.at, "scaling": entry }),
+            Self::Release(release) => json!({ "source": "release", "at": release.record.at, "release": release }),
         }
     }
 }
@@ -254,14 +270,21 @@ fn summary(entries: &[HistoryEntry], style: Style) -> Vec<Vec<Cell>> {
         };
         operations.values().any(is_part)
     };
+    // A release has one row for all of its steps that went well.
+    let recorded_since = entries.iter().find(|entry| matches!(entry, HistoryEntry::Release(_))).map(HistoryEntry::at);
+    let is_shown = |(_, last): &&(&Record, &Record)| {
+        let is_step = last.kind.as_deref().and_then(OperationKind::find).is_some_and(OperationKind::is_of_release);
+        !is_step || last.outcome.as_deref() != Some("done") || recorded_since.is_none_or(|since| last.at < since)
+    };
     let mut rows: Vec<(Timestamp, Vec<Cell>)> =
-        operations.values().map(|(first, last)| (first.at, operation(first, last, style))).collect();
+        operations.values().filter(is_shown).map(|(first, last)| (first.at, operation(first, last, style))).collect();
     for entry in entries {
         match entry {
             HistoryEntry::Action(action, name) if !is_part(action) => {
                 rows.push((action.started_at, action_row(action, name, style)));
             }
             HistoryEntry::Scaling(entry) => rows.push((entry.at, scaling_row(entry, style))),
+            HistoryEntry::Release(release) => rows.push((release.record.at, release_row(release, style))),
             _ => {}
         }
     }
@@ -276,6 +299,7 @@ fn steps(entries: &[HistoryEntry], style: Style) -> Vec<Vec<Cell>> {
         HistoryEntry::Step(record) => Some(step(record, style)),
         HistoryEntry::Action(action, name) => Some(action_row(action, name, style)),
         HistoryEntry::Scaling(entry) => Some(scaling_row(entry, style)),
+        HistoryEntry::Release(release) => Some(release_row(release, style)),
     };
     entries.iter().filter_map(row).collect()
 }
@@ -328,6 +352,12 @@ fn scaling_row(entry: &LogEntry, style: Style) -> Vec<Cell> {
     let (counts, reason) = (format!("{} → {}", entry.from, entry.to), entry.reason.to_string());
     let cells = [kind, "", &counts, &reason, &entry.host].map(|text| plain(safe(text, style)));
     [time(entry.at)].into_iter().chain(cells).collect()
+}
+
+fn release_row(release: &PastRelease, style: Style) -> Vec<Cell> {
+    let PastRelease { record, snapshot, result } = release;
+    let cells = [record.kind.word(), "", &format!("{snapshot}: {result}"), &release.reason(), &record.host];
+    [time(record.at)].into_iter().chain(cells.map(|text| plain(safe(text, style)))).collect()
 }
 
 fn action_row(action: &DropletAction, name: &str, style: Style) -> Vec<Cell> {

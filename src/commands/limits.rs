@@ -22,7 +22,9 @@ use crate::scaling::{Change, Operation};
 pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let observation = session.observer().read().await?;
     let limits = match args.until {
-        _ if args.end && observation.limits.is_empty() => return report("There are no temporary limits", console),
+        _ if args.end && observation.limits.is_empty() && observation.lost.limits.is_empty() => {
+            return report("There are no temporary limits", console);
+        }
         _ if args.end => None,
         Some(until) => {
             let policy = session.policy().in_force(&observation);

@@ -51,9 +51,14 @@ pub async fn resume(session: &Session, console: Console) -> Result<Exit, Failure
     report(&message, console)
 }
 
-/// Returns the tags of all pauses, including expired ones.
+/// Returns the tags of all pauses, including expired and lost ones.
 fn tags(observation: &Observation, session: &Session) -> Vec<String> {
-    observation.pauses.iter().map(|pause| pause.tag(&session.spec().clone_prefix)).collect()
+    observation
+        .pauses
+        .iter()
+        .chain(&observation.lost.pauses)
+        .map(|pause| pause.tag(&session.spec().clone_prefix))
+        .collect()
 }
 
 /// In a dry run, shows the requests and returns true. Otherwise the changes have to be made.

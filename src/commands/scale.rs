@@ -52,6 +52,16 @@ pub async fn run(
     scale(&change, yes, &evaluation, controller, session, console).await
 }
 
+/// Puts all clones back that were not taken out on purpose.
+pub async fn attach_all(yes: bool, session: &Session, console: Console) -> Result<Exit, Failure> {
+    let mut controller = session.scaling_controller();
+    let evaluation = controller.evaluate().await?;
+    match Change::AttachAll.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED) {
+        Err(nothing @ Refusal::NothingToAttach) => super::pause::report(&nothing.to_string(), console),
+        _ => scale(&Change::AttachAll, yes, &evaluation, controller, session, console).await,
+    }
+}
+
 /// Adds or removes clones until this many droplets serve.
 pub async fn set_count(args: &ScaleArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
@@ -209,9 +219,6 @@ impl<'a> Operator<'a> {
 
     /// Waits until the cluster is worth another look. Returns false after a signal.
     pub async fn wait(&mut self) -> bool {
-        if self.signals.was_received {
-            return false;
-        }
         tokio::select! {
             () = self.signals.receive() => false,
             () = sleep(self.session.spec().timing.poll) => true,

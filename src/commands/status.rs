@@ -20,7 +20,7 @@ pub async fn run(args: &StatusArgs, session: &Session, console: Console) -> Resu
     }
     let evaluation = session.controller().evaluate().await?;
     let status = status(&evaluation, session);
-    console.show(|| json::status(status), || text::status(session.spec(), status, console.style))?;
+    console.show(|| json::status(status), || text::status(status, console.style))?;
     Ok(exit_code(&evaluation.observation))
 }
 
@@ -35,7 +35,7 @@ async fn watch(session: &Session, console: Console) -> Result<Exit, Failure> {
                 let status = status(&evaluation, session);
                 match console.format {
                     OutputFormat::Json => console.document_line(&json::status(status))?,
-                    OutputFormat::Text => console.redraw(&text::status(session.spec(), status, console.style))?,
+                    OutputFormat::Text => console.redraw(&text::status(status, console.style))?,
                 }
                 evaluation.observation.refresh_interval(interval)
             }
@@ -58,6 +58,7 @@ async fn watch(session: &Session, console: Console) -> Result<Exit, Failure> {
 pub fn status<'a>(evaluation: &'a Evaluation, session: &'a Session) -> StatusValues<'a> {
     StatusValues {
         evaluation,
+        spec: session.spec(),
         policy: session.policy(),
         usage: session.client.usage(),
         command_flags: &session.command_flags,

@@ -95,7 +95,13 @@ impl Scene {
             observation: Arc::new(self.observation.clone()),
         };
         let usage = Usage { hour_left: 4990, ..Usage::default() };
-        show(StatusValues { evaluation: &evaluation, policy: self.policy(), usage, command_flags: &self.flags })
+        show(StatusValues {
+            evaluation: &evaluation,
+            spec: self.spec(),
+            policy: self.policy(),
+            usage,
+            command_flags: &self.flags,
+        })
     }
 
     fn document(&self) -> Value {
@@ -103,7 +109,7 @@ impl Scene {
     }
 
     fn text(&self, style: Style) -> String {
-        self.with(|status| text::status(self.spec(), status, style))
+        self.with(|status| text::status(status, style))
     }
 }
 

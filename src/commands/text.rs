@@ -7,13 +7,12 @@ use jiff::Timestamp;
 use unicode_width::UnicodeWidthStr;
 
 use crate::cloud::ApiRequest;
-use crate::cluster::{
-    ClusterSpec, Cost, Health, Member, Metric, Observation, Price, Scope, elapsed, format_duration, plural,
-};
+use crate::cluster::{Cost, Health, Member, Metric, Observation, Price, Scope, elapsed, format_duration, plural};
 use crate::config::{Config, Origin, Setting};
 use crate::policy::{Decision, Policy, Rule, ScalingAction, Vote};
 use crate::program::console::{Ink, Style, safe};
 use crate::program::json::StatusValues;
+use crate::release::{NextStep, ReleaseProgress};
 use crate::scaling::{Level, Plan, group_findings};
 use crate::text::{fit, fit_name};
 use crate::worker::Evaluation;
@@ -143,8 +142,7 @@ fn cost(cost: Cost) -> String {
 /// Returns the text of `status`.
 #[must_use]
 pub fn status(
-    spec: &ClusterSpec,
-    StatusValues { evaluation, policy, usage, command_flags }: StatusValues<'_>,
+    StatusValues { evaluation, spec, policy, usage, command_flags }: StatusValues<'_>,
     style: Style,
 ) -> String {
     let Evaluation { observation, decision, findings, policy: in_force } = evaluation;
@@ -172,6 +170,14 @@ pub fn status(
     text += &self::decision(decision, style);
     if let Some(forecast) = decision.forecast {
         let _ = writeln!(text, "Forecast: {forecast}");
+    }
+    if observation.release.is_some() {
+        let release = ReleaseProgress::new(observation, spec, in_force);
+        // A finding says why it is blocked.
+        let step = (!matches!(release.step, NextStep::Blocked(_))).then(|| format!("Release: {}", release.text));
+        for line in step.into_iter().chain([release.serving()]) {
+            let _ = writeln!(text, "{}", safe(&command_flags.complete(&line), style));
+        }
     }
     for group in group_findings(findings.iter()) {
         let (word, ink) = level(group.level());

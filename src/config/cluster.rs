@@ -11,13 +11,12 @@ use super::file::read_text;
 use super::input::{Input, Setting};
 use super::logs::log_source;
 use super::policy::{check_policy, read_policy};
+use super::release::read_release;
 use crate::cluster::{
-    CloneSpec, ClusterSpec, Timing, check_prefix, clone_number, format_duration, is_reserved_tag, ownership_tag,
+    CloneSpec, ClusterSpec, MAX_TAG_LENGTH, Timing, check_prefix, clone_number, format_duration, is_reserved_tag,
+    ownership_tag,
 };
 use crate::policy::Policy;
-
-/// The most characters that DigitalOcean accepts in a tag.
-const MAX_TAG_LENGTH: usize = 255;
 
 /// The most bytes that DigitalOcean accepts as user data.
 const MAX_USER_DATA_BYTES: u64 = 64 * 1024;
@@ -92,6 +91,7 @@ pub fn read_cluster(name: &str, input: &mut Input<'_>, resolve: &dyn Fn(&str) ->
     let logs = logs.unwrap_or_default();
     let mut policy = read_policy(input);
     let clone = read_clone(input, resolve);
+    policy.release = read_release(input);
     let mut timing = read_timing(input);
     adapt_defaults(input, &mut timing, &mut policy);
     let policy = Policy { metrics_step: timing.metrics_step, ..policy };

@@ -25,6 +25,7 @@ mod notify;
 mod permissions;
 mod policy;
 mod problem;
+mod release;
 mod renamed;
 mod schedule;
 mod structure;

@@ -24,19 +24,22 @@ pub enum NotifyEvent {
     ReleaseAccepted,
     /// A release was taken back, because its version does not work or because a person asked for it.
     ReleaseRejected,
+    /// A release cannot go on, or the state on the base droplet needs a person.
+    ReleaseProblem,
     /// One of the other events is over.
     Recovered,
 }
 
 impl NotifyEvent {
     /// All events.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::AtMaximum,
         Self::CannotScale,
         Self::DropletFailing,
         Self::TokenRefused,
         Self::ReleaseAccepted,
         Self::ReleaseRejected,
+        Self::ReleaseProblem,
         Self::Recovered,
     ];
 
@@ -56,6 +59,7 @@ impl NotifyEvent {
             Self::TokenRefused => "token_refused",
             Self::ReleaseAccepted => "release_accepted",
             Self::ReleaseRejected => "release_rejected",
+            Self::ReleaseProblem => "release_problem",
             Self::Recovered => "recovered",
         }
     }
@@ -208,7 +212,7 @@ mod tests {
         );
         let config = parse_str(&text, "config.toml").unwrap();
         assert_eq!(config.notify.len(), 3);
-        assert_eq!([0, 1, 2].map(|index| config.notify[index].events.len()), [1, 7, 7]);
+        assert_eq!([0, 1, 2].map(|index| config.notify[index].events.len()), [1, 8, 8]);
         let shown = config.settings.iter().find(|setting| setting.key == "notify").unwrap();
         assert!(shown.value.starts_with("slack hooks.example.com (at_maximum), command /usr/bin/page ("), "{shown:?}");
         assert!(!format!("{config:?}").contains("/T0/secret"));

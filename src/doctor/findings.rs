@@ -3,7 +3,7 @@
 use super::load_balancer::foreign_tag;
 use super::{Diagnosis, Facts, Fix, Topic, missing};
 use crate::cluster::Problem;
-use crate::scaling::{Finding, FindingGroup, FindingKind, group_findings};
+use crate::scaling::{Finding, FindingGroup, FindingKind, ReleaseFinding, group_findings};
 use crate::text::capitalize;
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
@@ -24,7 +24,9 @@ fn explain(group: &FindingGroup<'_>, facts: &Facts<'_>) -> Diagnosis {
         monthly: (!prices.is_empty()).then(|| prices.iter().sum()),
         unpriced: wasted.count() - prices.len(),
         fix: match first.kind {
-            FindingKind::PartlyCreated | FindingKind::PartlyRemoved => Some(Fix::Recover),
+            FindingKind::PartlyCreated
+            | FindingKind::PartlyRemoved
+            | FindingKind::Release(ReleaseFinding::TagsLost) => Some(Fix::Recover),
             FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => Some(Fix::DeleteTag),
             _ => None,
         },
@@ -50,7 +52,9 @@ fn is_normal_or_explained(kind: &FindingKind, facts: &Facts<'_>) -> bool {
         // Controllers or people act at the same time.
         FindingKind::SeveralLocks { .. } | FindingKind::ScaledRepeatedly { .. } => true,
         FindingKind::Unhealthy => facts.observation.mass_failure().is_some(),
-        FindingKind::Detached => facts.other_load_balancer().is_some() || foreign_tag(facts).is_some(),
+        FindingKind::Detached | FindingKind::DetachedTogether => {
+            facts.other_load_balancer().is_some() || foreign_tag(facts).is_some()
+        }
         // Their tag is wrong or missing.
         FindingKind::DropletsOutsideCluster { .. } => facts.observation.members.is_empty(),
         // One of them is probably the base droplet.

@@ -37,8 +37,11 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     if let Some(snapshot) = &facts.observation.snapshot {
         faults.extend(check_region(snapshot, facts));
         faults.extend(check_disk(snapshot, facts));
-        faults.extend(check_age(snapshot, facts));
-        faults.extend(check_clones(snapshot, facts));
+        // After a release, the findings say who runs what.
+        if facts.observation.release.is_none() && facts.observation.lost.version.is_none() {
+            faults.extend(check_age(snapshot, facts));
+            faults.extend(check_clones(snapshot, facts));
+        }
     }
     faults.iter().map(|fault| fault.explain(facts)).collect()
 }

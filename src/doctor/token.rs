@@ -17,12 +17,18 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let balancer = facts.observation.load_balancer.as_ref();
     let is_by_tag = balancer.is_some_and(|balancer| balancer.membership != Membership::ById);
     let mut missing = facts.program.missing_scopes.clone();
+    let cannot_release = missing.contains(&"image:create") && !missing.contains(&"droplet:update");
+    let release = cannot_release.then(|| Diagnosis {
+        level: Level::Info,
+        consequence: "`dropscale deploy` cannot take a snapshot, and only releases existing ones.".to_owned(),
+        ..MissingScopes(vec!["image:create"]).explain()
+    });
     // `init` needs more.
     missing.retain(|scope| SCOPES.contains(scope));
     // Droplets join such a load balancer by their tag.
     missing.retain(|scope| !(is_by_tag && *scope == "load_balancer:update"));
     let missing = Some(MissingScopes(missing)).filter(|missing| !missing.0.is_empty());
-    missing.map(|missing| missing.explain()).into_iter().collect()
+    missing.map(|missing| missing.explain()).into_iter().chain(release).collect()
 }
 
 impl MissingScopes {
@@ -37,7 +43,11 @@ impl MissingScopes {
             "Scaling will fail."
         };
         let others = missing.iter().filter(|scope| !SCOPES.contains(*scope)).copied();
-        let scopes = [SCOPES].into_iter().chain(others).collect::<Vec<_>>().join(" ");
+        let scopes = [SCOPES, "image:create"]
+            .into_iter()
+            .chain(others.filter(|scope| *scope != "image:create"))
+            .collect::<Vec<_>>()
+            .join(" ");
         Diagnosis::new(
             Level::Error,
             Topic::Token,

@@ -10,6 +10,7 @@ pub enum KeyAction {
     Limits,
     /// Takes the last release back.
     TakeBack,
+    NewRelease,
     /// Opens the selected row, chooses an entry, or presses a button.
     Open,
     /// Closes what is open, or clears the filter.

@@ -98,12 +98,31 @@ pub async fn fetch(
     droplets: &[&Droplet],
     step: Duration,
 ) -> Result<BTreeMap<DropletId, Checked>, CloudError> {
+    let response = request(cloud, id, step).await?;
+    Ok(latest(&response, droplets, cloud.clock().now(), step))
+}
+
+/// Fetches the recent results of all droplets.
+pub async fn request(
+    cloud: &impl Cloud,
+    id: &LoadBalancerId,
+    step: Duration,
+) -> Result<Vec<LabelledSeries>, CloudError> {
     let now = cloud.clock().now();
     let window = Window { start: now.checked_sub(step * MAX_AGE_STEPS).unwrap_or(now), end: now };
-    let response = cloud.load_balancer_series(id, LoadBalancerSeries::HealthChecks, window).await?;
+    cloud.load_balancer_series(id, LoadBalancerSeries::HealthChecks, window).await
+}
+
+/// Finds the health of these droplets in a response.
+pub fn latest(
+    response: &[LabelledSeries],
+    droplets: &[&Droplet],
+    now: Timestamp,
+    step: Duration,
+) -> BTreeMap<DropletId, Checked> {
     let mut checks = HealthChecks::default();
-    checks.add(&response, droplets);
-    Ok(checks.latest(droplets, cloud.clock().now(), step))
+    checks.add(response, droplets);
+    checks.latest(droplets, now, step)
 }
 
 #[cfg(test)]

@@ -5,6 +5,8 @@
 //! series into metrics, and `samples` keeps them. `health` reads the health checks, `history` calculates the past load.
 //! `resolve` finds the resources that the configuration names, and `budget` limits how often detail pages are updated.
 
+mod account_tags;
+mod assemble;
 mod budget;
 mod convert;
 mod creation;
@@ -29,21 +31,22 @@ use jiff::Timestamp;
 
 use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{
-    Backoff, ClusterSpec, Droplet, DropletId, Health, LoadSample, Lock, Marker, Member, Metric, Observation, Pause,
-    Presence, Problem, Release, Role, Scope, Series, TemporaryLimits, Trial, elapsed, is_unknown_tag, legacy,
-    parse_releasing, parse_replaces,
+    ClusterSpec, Droplet, DropletId, Health, LoadSample, LostTags, Member, Metric, Observation, Problem, Role, Scope,
+    Series, Trial, elapsed, legacy,
 };
 use crate::policy::FORECAST_RANGE;
 use crate::policy::target::LOOKBACK_STEPS;
 
+use account_tags::AccountTags;
+use assemble::{assemble, read_release};
 pub use budget::{detail_interval, steps_per_reading};
 use creation::CreationTime;
 use health::{Checked, HealthChecks};
 use job::{Fetched, Job, Span};
 use memory::MemoryTotals;
 pub use past::{Capacity, PastTraffic, read_past_traffic};
+use resolve::NameCache;
 pub use resolve::find_image;
-use resolve::{NameCache, Resolved};
 pub use samples::Samples;
 use schedule::FetchSchedule;
 
@@ -74,6 +77,8 @@ pub struct Observer<C> {
     spec: Arc<ClusterSpec>,
     selection: MetricSelection,
     names: NameCache,
+    tags: AccountTags,
+    base: Option<DropletId>,
     /// Whether the list of droplets may take several requests. At first that is unknown.
     is_large: bool,
     next_legacy_search: Option<Timestamp>,
@@ -102,6 +107,8 @@ impl<C: Cloud> Observer<C> {
             requests: Arc::default(),
             memory: MemoryTotals::default(),
             names: NameCache::default(),
+            tags: AccountTags::default(),
+            base: None,
             is_large: true,
             next_legacy_search: None,
             creation_time: CreationTime::default(),
@@ -121,6 +128,8 @@ impl<C: Cloud> Observer<C> {
             schedule: FetchSchedule::default(),
             samples: Samples::default(),
             names: self.names.fork(),
+            tags: self.tags.clone(),
+            base: self.base,
             requests: Arc::default(),
             memory: MemoryTotals::default(),
             is_large: self.is_large,
@@ -128,7 +137,7 @@ impl<C: Cloud> Observer<C> {
             creation_time: self.creation_time,
             health: self.health.clone(),
             is_health_unknown: false,
-            trial: None,
+            trial: self.trial.clone(),
             selection: MetricSelection::default(),
         }
     }
@@ -176,6 +185,7 @@ impl<C: Cloud> Observer<C> {
     /// Looks up load balancer and snapshot by name again at the next refresh.
     pub fn clear_name_cache(&mut self) {
         self.names = NameCache::default();
+        self.tags.expire();
     }
 
     /// Reads droplets, tags and load balancer, without metrics.
@@ -186,7 +196,9 @@ impl<C: Cloud> Observer<C> {
         let is_search_due = self.next_legacy_search.is_none_or(|next| cloud.clock().now() >= next);
         let leaving = OptionFuture::from(is_search_due.then(|| cloud.droplets(&leaving_tag)));
         let resolved = Box::pin(self.names.resolve(&*cloud, &spec));
-        let (droplets, leaving, resolved) = future::join3(droplets, leaving, resolved).await;
+        let tags =
+            OptionFuture::from(self.tags.is_due(cloud.clock().now()).then(|| self.tags.try_read(&*cloud, &spec)));
+        let (droplets, leaving, resolved, tags) = future::join4(droplets, leaving, resolved, tags).await;
         let mut droplets = droplets?;
         if let Some(leaving) = leaving.transpose()? {
             if leaving.is_empty() {
@@ -195,15 +207,38 @@ impl<C: Cloud> Observer<C> {
             add_missing(&mut droplets, leaving);
         }
         self.is_large = droplets.len() > Observation::DROPLETS_PER_REQUEST;
-        let mut resolved = resolved?;
-        let tags = droplets.iter().flat_map(|droplet| &droplet.tags);
-        let release = tags.filter_map(|tag| Release::parse(&spec.clone_prefix, tag)).max();
-        if self.names.use_release(release.as_ref()) {
-            resolved = Box::pin(self.names.resolve(&*cloud, &spec)).await?;
+        let resolved = resolved?;
+        if self.tags.compare(&droplets, &spec) && tags.is_none() {
+            self.tags.try_read(&*cloud, &spec).await;
         }
         let mut observation = assemble(&spec, cloud.clock().now(), droplets, resolved);
-        observation.release = release;
+        if !self.tags.is_known() && may_have_lost_release(&observation) {
+            self.tags.read(&*cloud, &spec).await?;
+        }
+        (self.base, observation.requests_left) = (observation.base, Some(cloud.usage().hour_left));
+        let unused = self.tags.unused();
+        observation.lost = LostTags::find(&unused, &observation, &spec);
+        if observation.lost != LostTags::default() {
+            // It can be settled without a change on the base droplet.
+            self.tags.expire();
+        }
+        read_release(&mut observation, &unused, &spec);
+        Box::pin(self.names.resolve_version(&*cloud, &spec, &mut observation)).await?;
         self.fill_in_health(&mut observation);
+        Ok(observation)
+    }
+
+    /// Reads what the start of a release is checked against: also all sizes and images, and the account's other droplets.
+    pub async fn read_for_release(&mut self) -> Result<Observation, CloudError> {
+        self.names = self.names.fork();
+        let mut observation = self.read_with_health().await?;
+        let cloud = &*self.cloud;
+        let (sizes, images, droplets) =
+            future::join3(cloud.sizes(), cloud.private_images(), cloud.all_droplets()).await;
+        observation.clone_sizes = resolve::or_none(sizes)?;
+        observation.snapshots = resolve::merge(&observation.snapshots, resolve::or_none(images)?);
+        let members: BTreeSet<DropletId> = observation.members.iter().map(|member| member.droplet.id).collect();
+        observation.other_droplets = Some(droplets?.iter().filter(|droplet| !members.contains(&droplet.id)).count());
         Ok(observation)
     }
 
@@ -220,7 +255,7 @@ impl<C: Cloud> Observer<C> {
                 Err(_) => {}
             }
             self.fill_in_health(&mut observation);
-            match trial::read(&*self.cloud, &observation, step).await {
+            match self.read_trial(&observation).await {
                 Ok(trial) => observation.trial = trial,
                 Err(error) if error.is_transient() => return Err(error),
                 Err(_) => {}
@@ -231,7 +266,27 @@ impl<C: Cloud> Observer<C> {
 
     /// Reads everything, including metrics that can have new samples.
     pub async fn observe(&mut self) -> Result<Observation, CloudError> {
-        let mut observation = self.read().await?;
+        let observation = self.read().await?;
+        self.measure(observation).await
+    }
+
+    /// The base droplet of the last refresh.
+    pub(crate) fn base(&self) -> Option<DropletId> {
+        self.base
+    }
+
+    /// Reads these metrics once, for the droplets of an observation.
+    pub(crate) async fn measure_once(
+        &self,
+        observation: Observation,
+        essential: Vec<Metric>,
+    ) -> Result<Observation, CloudError> {
+        Self { selection: MetricSelection { essential, ..MetricSelection::default() }, ..self.fork() }
+            .measure(observation)
+            .await
+    }
+
+    async fn measure(&mut self, mut observation: Observation) -> Result<Observation, CloudError> {
         if self.selection.has_forecast || observation.being_created().next().is_some() {
             observation.creation_time = self.creation_time.read(&*self.cloud, &observation).await;
         }
@@ -286,7 +341,7 @@ impl<C: Cloud> Observer<C> {
         let step = self.spec.timing.metrics_step;
         let is_current = |(at, trial): &&(Timestamp, Trial)| {
             let droplets: BTreeSet<&DropletId> = observation.replacements().map(|member| &member.droplet.id).collect();
-            elapsed(*at, observation.at) < step / 4 && trial.passed_checks.keys().eq(droplets)
+            elapsed(*at, observation.at) < step / 2 && trial.passed_checks.keys().eq(droplets)
         };
         if let Some((_, trial)) = self.trial.as_ref().filter(is_current) {
             return Ok(Some(trial.clone()));
@@ -404,6 +459,13 @@ async fn read_droplets(cloud: &impl Cloud, spec: &ClusterSpec, is_large: bool) -
     Ok(droplets)
 }
 
+/// Returns true if there is no release, although a clone does not have the configured snapshot.
+fn may_have_lost_release(observation: &Observation) -> bool {
+    let configured = observation.snapshot.as_ref().map(|image| image.id);
+    let is_other = |member: &Member| member.role == Role::Clone && observation.image_of(member) != configured;
+    observation.release.is_none() && observation.members.iter().any(is_other)
+}
+
 /// Adds the droplets that are not in the list yet.
 fn add_missing(droplets: &mut Vec<Droplet>, others: Vec<Droplet>) {
     let known: BTreeSet<DropletId> = droplets.iter().map(|d| d.id).collect();
@@ -425,81 +487,6 @@ fn no_http_metrics(essential: &[Metric], observation: &Observation) -> Option<Pr
     let metrics: Vec<Metric> =
         essential.iter().copied().filter(|metric| metric.scope() == Scope::LoadBalancer).collect();
     (!metrics.is_empty()).then(|| Problem::NoHttpMetrics { name: balancer.name.clone(), metrics })
-}
-
-/// Combines the responses.
-fn assemble(spec: &ClusterSpec, at: Timestamp, mut droplets: Vec<Droplet>, resolved: Resolved) -> Observation {
-    let mut observation = Observation::empty(at);
-    for droplet in &mut droplets {
-        droplet.tags.extend(legacy::missing_tags(droplet, spec));
-    }
-    let is_tagged = |d: &&Droplet| d.has_tag(&spec.tag);
-    let base = droplets.iter().filter(is_tagged).find(|d| d.id.to_string() == spec.base_droplet);
-    let named = droplets.iter().filter(is_tagged).filter(|d| d.name == spec.base_droplet);
-    // Names are not unique. The oldest droplet with the name is the base, and none of them is ever removed.
-    let base = base.or_else(|| named.min_by_key(|d| (d.created_at, d.id)));
-    observation.base = base.map(|d| d.id);
-    if base.is_none() {
-        let tag = spec.tag.clone();
-        observation.problems.push(if droplets.iter().any(|droplet| droplet.has_tag(&tag)) {
-            Problem::NoBaseDroplet { name: spec.base_droplet.clone(), tag }
-        } else {
-            Problem::UnusedTag { tag }
-        });
-    }
-    read_base_tags(&mut observation, &droplets, spec);
-    droplets.sort_by_key(|d| (observation.base != Some(d.id), d.created_at, d.id));
-    let sends_to = |droplet: &Droplet| resolved.load_balancer.as_ref().is_some_and(|lb| lb.sends_to(droplet));
-    observation.members = droplets
-        .into_iter()
-        .map(|droplet| {
-            let attached = droplet.has_tag(&spec.tag) && sends_to(&droplet);
-            let role = droplet.role(spec, observation.base);
-            Member::new(droplet, role, attached)
-        })
-        .collect();
-    if observation.releasing.is_some() {
-        let ids: BTreeSet<DropletId> = observation.members.iter().map(|member| member.droplet.id).collect();
-        for member in observation.members.iter_mut().filter(|member| member.role == Role::Clone) {
-            let replaced = member.droplet.tags.iter().find_map(|tag| parse_replaces(tag));
-            member.replaces = replaced.map(|(id, _)| id).filter(|id| ids.contains(id));
-        }
-    }
-    let ours = observation.members.iter().filter(|member| member.role != Role::Guest);
-    let unknown_tag = ours.flat_map(|member| &member.droplet.tags).find(|tag| is_unknown_tag(tag)).cloned();
-    observation.problems.extend(unknown_tag.map(|tag| Problem::UnknownTag { tag }));
-    observation.load_balancer = resolved.load_balancer;
-    if let Some(base) = observation.base_member() {
-        observation.firewalls =
-            resolved.firewalls.into_iter().filter(|firewall| firewall.covers(&base.droplet)).collect();
-    }
-    (observation.snapshot, observation.other_snapshot) = (resolved.snapshot, resolved.other_snapshot);
-    observation.clone_sizes = resolved.clone_sizes;
-    if let Some(account) = resolved.account {
-        (observation.account_id, observation.droplet_limit) = (account.id, account.droplet_limit);
-    }
-    observation.problems.extend(resolved.problems);
-    observation
-}
-
-/// Reads markers, locks, backoffs, pauses and limits. They are written to the base droplet, but machines whose configuration differs
-/// for a while use another one, so the tags of all droplets count.
-fn read_base_tags(observation: &mut Observation, droplets: &[Droplet], spec: &ClusterSpec) {
-    let prefix = &spec.clone_prefix;
-    let tags: BTreeSet<&String> = droplets.iter().flat_map(|droplet| &droplet.tags).collect();
-    observation.markers = tags.iter().filter_map(|t| Marker::parse(prefix, t)).collect();
-    observation.locks = tags.iter().filter_map(|t| Lock::parse(prefix, t)).collect();
-    observation.backoffs = tags.iter().filter_map(|t| Backoff::parse(prefix, t)).collect();
-    observation.limits = TemporaryLimits::parse_all(prefix, tags.iter().copied());
-    observation.pauses = tags.iter().filter_map(|t| Pause::parse(prefix, t)).collect();
-    observation.releasing = tags.iter().filter_map(|t| parse_releasing(prefix, t)).map(|(number, _)| number).max();
-    observation.presences = tags.iter().filter_map(|t| Presence::parse(prefix, t)).collect();
-    // Within one second, stopping comes last. If that is wrong, the machine is still there to write a new tag.
-    observation.presences.sort_by_key(|presence| (presence.at, !presence.is_on));
-    observation.markers.sort();
-    observation.locks.sort();
-    observation.backoffs.sort();
-    observation.pauses.sort();
 }
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! Finds the load balancer and the snapshot that the configuration names. A missing one is a [`Problem`], not an error,
 //! because the rest of the cluster can still be read.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{self, OptionFuture};
@@ -8,26 +10,27 @@ use jiff::Timestamp;
 
 use crate::cloud::{Account, Cloud, CloudError, CloudErrorKind};
 use crate::cluster::{
-    ClusterSpec, Firewall, Image, LoadBalancer, LoadBalancerId, Problem, Release, ReleaseState, Size, elapsed,
+    ClusterSpec, Firewall, Image, LoadBalancer, LoadBalancerId, Observation, Problem, Release, Size, elapsed,
 };
 use crate::suggest::nearest;
 
 /// How long the snapshot and the account are cached.
-const CACHE_DURATION: Duration = Duration::from_secs(900);
+pub const CACHE_DURATION: Duration = Duration::from_secs(900);
+
+/// How long snapshots are cached during a release, which a deleted one blocks.
+const RELEASE_CACHE_DURATION: Duration = Duration::from_secs(120);
 
 /// The resources that the configuration names.
 #[derive(Debug, Clone, Default)]
 pub struct Resolved {
     /// The load balancer.
     pub load_balancer: Option<LoadBalancer>,
-    /// The snapshot that new clones are created from.
+    /// The configured snapshot.
     pub snapshot: Option<Image>,
-    /// The other snapshot of the release.
-    pub other_snapshot: Option<Image>,
+    /// All snapshots.
+    pub snapshots: Arc<[Image]>,
     /// All firewalls, if the token may read them.
     pub firewalls: Vec<Firewall>,
-    /// The configured sizes of clones, if any are configured and the token may read them.
-    pub clone_sizes: Vec<Size>,
     /// The account, if the token may read it.
     pub account: Option<Account>,
     /// Names that match nothing, or several resources.
@@ -37,12 +40,11 @@ pub struct Resolved {
 /// Caches the resources, so that their names are looked up only once.
 #[derive(Debug, Clone, Default)]
 pub struct NameCache {
-    /// The release, whose version takes precedence over the configuration.
-    release: Option<Release>,
-    other_snapshot: Option<Image>,
+    /// The images of the last release. They take precedence over the configured one.
+    released: Vec<u64>,
     load_balancer: Option<LoadBalancerId>,
-    snapshot: Option<(Timestamp, Found<Image>)>,
-    clone_sizes: Option<(Timestamp, Vec<Size>)>,
+    images: Option<(Timestamp, Arc<[Image]>)>,
+    sizes: Option<(Timestamp, Vec<Size>)>,
     account: Option<(Timestamp, Option<Account>)>,
     firewalls: Option<(Timestamp, Vec<Firewall>)>,
 }
@@ -66,40 +68,24 @@ impl NameCache {
     /// Returns a copy for an operation. It looks up the snapshot again, because clones are created from the newest one with
     /// the configured name.
     pub fn fork(&self) -> Self {
-        let snapshot = self.snapshot.clone().map(|(_, found)| (Timestamp::UNIX_EPOCH, found));
-        Self { snapshot, ..self.clone() }
+        let images = self.images.clone().map(|(_, images)| (Timestamp::UNIX_EPOCH, images));
+        Self { images, ..self.clone() }
     }
 
-    /// From now on, looks up the snapshots and the size of this release, or the configured ones. Returns true if that is a change.
-    pub fn use_release(&mut self, release: Option<&Release>) -> bool {
-        let is_new = self.release.as_ref() != release;
-        if is_new {
-            self.release = release.cloned();
-            (self.snapshot, self.other_snapshot, self.clone_sizes) = (None, None, None);
-        }
-        is_new
-    }
-
+    /// Finds what the configuration names.
     pub async fn resolve(&mut self, cloud: &impl Cloud, spec: &ClusterSpec) -> Result<Resolved, CloudError> {
         let now = cloud.clock().now();
         let is_fresh = |at: &Timestamp| elapsed(*at, now) < CACHE_DURATION;
-        let needs_snapshot = !self.snapshot.as_ref().is_some_and(|(at, found)| is_fresh(at) && found.value.is_some());
+        let is_usable = |images: &[Image]| !self.released.is_empty() || pick_image(images, &spec.snapshot).is_some();
+        let needs_images = !self.images.as_ref().is_some_and(|(at, images)| is_fresh(at) && is_usable(images));
         let needs_account = !self.account.as_ref().is_some_and(|(at, _)| is_fresh(at));
-        let size = self.release.as_ref().map(|release| &release.in_use.size).or(spec.clone.size.as_ref());
-        let wanted_sizes: Vec<String> = size.into_iter().chain(&spec.clone.fallback_sizes).cloned().collect();
-        let release = self.release.clone();
-        let snapshots = async {
-            match &release {
-                Some(release) => find_release(cloud, release, &spec.snapshot).await,
-                None => Ok((find_snapshot(cloud, &spec.snapshot).await?, None)),
-            }
-        };
-        let needs_sizes = !wanted_sizes.is_empty() && !self.clone_sizes.as_ref().is_some_and(|(at, _)| is_fresh(at));
+        let has_sizes = spec.clone.size.is_some() || !spec.clone.fallback_sizes.is_empty() || !self.released.is_empty();
+        let needs_sizes = has_sizes && !self.sizes.as_ref().is_some_and(|(at, _)| is_fresh(at));
         let needs_firewalls = !self.firewalls.as_ref().is_some_and(|(at, _)| is_fresh(at));
         let known = self.load_balancer.clone();
-        let (balancer, snapshot, account, sizes, firewalls) = future::join5(
+        let (balancer, images, account, sizes, firewalls) = future::join5(
             find_load_balancer(cloud, known.as_ref(), &spec.load_balancer),
-            OptionFuture::from(needs_snapshot.then_some(snapshots)),
+            OptionFuture::from(needs_images.then(|| read_images(cloud, &spec.snapshot, &self.released))),
             OptionFuture::from(needs_account.then(|| cloud.account())),
             OptionFuture::from(needs_sizes.then(|| cloud.sizes())),
             OptionFuture::from(needs_firewalls.then(|| cloud.firewalls())),
@@ -108,11 +94,8 @@ impl NameCache {
         let balancer = balancer?;
         self.load_balancer = balancer.value.as_ref().map(|lb| lb.id.clone());
         let mut problems: Vec<Problem> = balancer.problem.into_iter().collect();
-        match snapshot {
-            Some(Ok((found, other))) => (self.snapshot, self.other_snapshot) = (Some((now, found)), other),
-            Some(Err(error)) if error.is_unauthorized() => return Err(error),
-            Some(Err(error)) => problems.push(Problem::SnapshotsUnread { error: error.to_string() }),
-            None => {}
+        if let Some(images) = images {
+            problems.extend(self.store_images(images, now)?);
         }
         match account {
             Some(Ok(account)) => self.account = Some((now, Some(account))),
@@ -121,9 +104,8 @@ impl NameCache {
             _ => {}
         }
         // Only the prices depend on the sizes, so that the rest works without them.
-        if let Some(Ok(mut sizes)) = sizes {
-            sizes.retain(|size| wanted_sizes.contains(&size.slug));
-            self.clone_sizes = Some((now, sizes));
+        if let Some(Ok(sizes)) = sizes {
+            self.sizes = Some((now, sizes));
         }
         match firewalls {
             Some(Ok(firewalls)) => self.firewalls = Some((now, firewalls)),
@@ -131,17 +113,69 @@ impl NameCache {
             Some(Err(error)) if !error.is_transient() => self.firewalls = Some((now, Vec::new())),
             _ => {}
         }
-        let snapshot = self.snapshot.as_ref().map(|(_, found)| found.clone());
-        problems.extend(snapshot.as_ref().and_then(|found| found.problem.clone()));
+        let snapshots = self.images.as_ref().map(|(_, images)| Arc::clone(images)).unwrap_or_default();
         Ok(Resolved {
             load_balancer: balancer.value,
-            snapshot: snapshot.and_then(|found| found.value),
-            other_snapshot: self.other_snapshot.clone(),
-            clone_sizes: self.clone_sizes.as_ref().map(|(_, sizes)| sizes.clone()).unwrap_or_default(),
+            snapshot: find_snapshot(&snapshots, &spec.snapshot).value,
+            snapshots,
             firewalls: self.firewalls.as_ref().map(|(_, firewalls)| firewalls.clone()).unwrap_or_default(),
             account: self.account.as_ref().and_then(|(_, account)| account.clone()),
             problems,
         })
+    }
+
+    fn store_images(
+        &mut self,
+        images: Result<Arc<[Image]>, CloudError>,
+        now: Timestamp,
+    ) -> Result<Option<Problem>, CloudError> {
+        match images {
+            Ok(images) => self.images = Some((now, images)),
+            Err(error) if error.is_unauthorized() => return Err(error),
+            Err(error) => return Ok(Some(Problem::SnapshotsUnread { error: error.to_string() })),
+        }
+        Ok(None)
+    }
+
+    /// Adds the snapshot and the sizes of new clones to an observation whose release is known.
+    pub async fn resolve_version(
+        &mut self,
+        cloud: &impl Cloud,
+        spec: &ClusterSpec,
+        observation: &mut Observation,
+    ) -> Result<(), CloudError> {
+        let (now, previous) = (observation.at, observation.previous_version());
+        let pair = observation.release.iter().flat_map(|release| [&release.in_use, &release.other]);
+        let (released, slugs): (Vec<u64>, Vec<String>) =
+            pair.chain(&previous).map(|version| (version.image, version.size.clone())).unzip();
+        let is_new = released != self.released && released.iter().any(|id| observation.image(*id).is_none());
+        let is_old = self.images.as_ref().is_some_and(|(at, _)| elapsed(*at, now) >= RELEASE_CACHE_DURATION);
+        if is_new || (is_old && observation.releasing.is_some()) {
+            // If this fails, an older list must not make a new snapshot look deleted.
+            self.images.take_if(|_| is_new);
+            let images = read_images(cloud, &spec.snapshot, &released).await;
+            observation.problems.extend(self.store_images(images, now)?);
+        }
+        if self.sizes.is_none() && released != self.released {
+            self.sizes = cloud.sizes().await.ok().map(|sizes| (now, sizes));
+        }
+        self.released = released;
+        let wanted = || slugs.iter().chain(&spec.clone.size).chain(&spec.clone.fallback_sizes);
+        let sizes = self.sizes.iter().flat_map(|(_, sizes)| sizes);
+        observation.clone_sizes = sizes.filter(|size| wanted().any(|slug| *slug == size.slug)).cloned().collect();
+        observation.snapshot = None;
+        let Some((_, images)) = &self.images else { return Ok(()) };
+        observation.snapshots = Arc::clone(images);
+        let found = match &observation.release {
+            Some(release) => {
+                observation.other_snapshot = observation.image(release.other.image).cloned();
+                find_released(images, release, previous.map(|version| version.image), &spec.snapshot)
+            }
+            None => find_snapshot(images, &spec.snapshot),
+        };
+        observation.snapshot = found.value;
+        observation.problems.extend(found.problem);
+        Ok(())
     }
 }
 
@@ -177,64 +211,60 @@ async fn find_load_balancer(
 
 /// Returns the newest snapshot with this name, or the one with this id.
 pub async fn find_image(cloud: &impl Cloud, name: &str) -> Result<Result<Image, Problem>, CloudError> {
-    let Found { value, problem } = find_snapshot(cloud, name).await?;
+    let Found { value, problem } = find_snapshot(&read_images(cloud, name, &[]).await?, name);
     let missing = || Problem::NoSnapshot { name: name.to_owned(), closest: None };
     Ok(value.ok_or_else(|| problem.unwrap_or_else(missing)))
 }
 
 /// A token without `snapshot:read` may still read private images, and the other way round.
-fn or_none(result: Result<Vec<Image>, CloudError>) -> Result<Vec<Image>, CloudError> {
+pub fn or_none<T>(result: Result<Vec<T>, CloudError>) -> Result<Vec<T>, CloudError> {
     match result {
         Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => Ok(Vec::new()),
         other => other,
     }
 }
 
-/// Returns the snapshot in use and the other one of a release. If the one in use was deleted, the one that it has replaced is used.
-async fn find_release(
-    cloud: &impl Cloud,
-    release: &Release,
-    configured: &str,
-) -> Result<(Found<Image>, Option<Image>), CloudError> {
-    let ids = [release.in_use.image, release.other.image];
-    let find = |images: &[Image]| ids.map(|id| images.iter().find(|image| image.id == id).cloned());
+/// Reads the snapshots, and the other private images if one with this name or one of these ids is missing.
+async fn read_images(cloud: &impl Cloud, name: &str, ids: &[u64]) -> Result<Arc<[Image]>, CloudError> {
     let snapshots = or_none(cloud.snapshots().await)?;
-    let [mut in_use, mut other] = find(&snapshots);
-    if in_use.is_none() || other.is_none() {
-        let [private_in_use, private_other] = find(&or_none(cloud.private_images().await)?);
-        (in_use, other) = (in_use.or(private_in_use), other.or(private_other));
+    if pick_image(&snapshots, name).is_some() && ids.iter().all(|id| snapshots.iter().any(|image| image.id == *id)) {
+        return Ok(snapshots.into());
     }
+    Ok(merge(&snapshots, or_none(cloud.private_images().await)?))
+}
+
+/// Adds the private images that are not snapshots.
+pub fn merge(snapshots: &[Image], images: Vec<Image>) -> Arc<[Image]> {
+    let known: BTreeSet<u64> = snapshots.iter().map(|image| image.id).collect();
+    snapshots.iter().cloned().chain(images.into_iter().filter(|image| !known.contains(&image.id))).collect()
+}
+
+/// Returns the snapshot in use. If it was deleted, the previous one is used.
+fn find_released(images: &[Image], release: &Release, previous: Option<u64>, configured: &str) -> Found<Image> {
+    let find = |id| images.iter().find(|image| image.id == id).cloned();
     let id = release.in_use.image;
-    let found = match (in_use, &other) {
+    match (find(id), previous.and_then(find)) {
         (Some(image), _) => {
             let is_newer = |other: &&Image| {
-                other.name == configured && other.created_at > image.created_at && !ids.contains(&other.id)
+                other.name == configured && other.created_at > image.created_at && other.id != release.other.image
             };
-            let newest = snapshots.iter().filter(is_newer).max_by_key(|image| (image.created_at, image.id));
+            let newest = images.iter().filter(is_newer).max_by_key(|image| (image.created_at, image.id));
             let problem = newest.map(|newest| Problem::NotReleased { name: newest.name.clone(), newest: newest.id });
             Found { value: Some(image), problem }
         }
-        (None, Some(earlier)) if release.state == ReleaseState::Accepted => {
+        (None, Some(earlier)) => {
             let problem = Problem::SnapshotDeleted { id, earlier: earlier.name.clone() };
-            Found { value: Some(earlier.clone()), problem: Some(problem) }
+            Found { value: Some(earlier), problem: Some(problem) }
         }
-        (None, _) => Err(Problem::NoSnapshot { name: id.to_string(), closest: None }).into(),
-    };
-    Ok((found, other))
+        (None, None) => Err(Problem::NoSnapshot { name: id.to_string(), closest: None }).into(),
+    }
 }
 
-/// Looks for the name among the snapshots, then among the private images.
-async fn find_snapshot(cloud: &impl Cloud, name: &str) -> Result<Found<Image>, CloudError> {
-    let snapshots = or_none(cloud.snapshots().await)?;
-    if let Some(found) = pick_image(&snapshots, name) {
-        return Ok(found);
-    }
-    let images = or_none(cloud.private_images().await)?;
-    Ok(pick_image(&images, name).unwrap_or_else(|| {
-        let names = snapshots.iter().chain(&images).map(|image| image.name.as_str());
-        let closest = nearest(name, names).map(str::to_owned);
+fn find_snapshot(images: &[Image], name: &str) -> Found<Image> {
+    pick_image(images, name).unwrap_or_else(|| {
+        let closest = nearest(name, images.iter().map(|image| image.name.as_str())).map(str::to_owned);
         Err(Problem::NoSnapshot { name: name.to_owned(), closest }).into()
-    }))
+    })
 }
 
 /// Returns the image with this id, or the newest one with this name.

@@ -113,8 +113,10 @@ impl FetchSchedule {
         let essential = groups(&selection.essential);
         let shown: Vec<FetchGroup> =
             groups(&selection.shown).into_iter().filter(|g| !essential.iter().any(|e| e.source == g.source)).collect();
-        let per_step = self.requests_per_step(now, usage, timing);
-        let per_refresh = f64::from(usage.minute_left) * SHARE_OF_MINUTE - BALANCER_REQUESTS;
+        // A release needs requests, too.
+        let share = if observation.releasing.is_some() { 0.5 } else { 1.0 };
+        let per_step = self.requests_per_step(now, usage, timing) * share;
+        let per_refresh = f64::from(usage.minute_left) * SHARE_OF_MINUTE * share - BALANCER_REQUESTS;
         let previous = self.sent.back().map(|(at, _)| *at);
         let steps = choose_sample(observation, timing, |droplets| {
             let [per_step, per_refresh] = [per_step, per_refresh].map(|budget| budget / requests(&essential));
@@ -138,14 +140,13 @@ impl FetchSchedule {
         {
             jobs.extend(self.droplet_jobs(&shown, &droplets, |span, at| due.window(span, at, steps)));
         }
-        self.select_affordable(jobs, now, usage)
+        self.select_affordable(jobs, now, per_refresh + BALANCER_REQUESTS)
     }
 
     /// Returns the most overdue jobs, as many as may be sent in this minute.
-    fn select_affordable(&mut self, mut jobs: Vec<DueJob>, now: Timestamp, usage: Usage) -> Vec<Job> {
+    fn select_affordable(&mut self, mut jobs: Vec<DueJob>, now: Timestamp, budget: f64) -> Vec<Job> {
         // Recent samples, which decisions depend on, come before the history.
         jobs.sort_by_key(|(fetched_at, job)| (job.span(), *fetched_at));
-        let budget = f64::from(usage.minute_left) * SHARE_OF_MINUTE;
         let mut sent = 0.0;
         let affordable = jobs.into_iter().map(|(_, job)| job).take_while(|job| {
             sent += job.requests();

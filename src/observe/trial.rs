@@ -7,14 +7,14 @@ use jiff::Timestamp;
 
 use super::health::HealthChecks;
 use crate::cloud::{Cloud, CloudError, Window};
-use crate::cluster::{Droplet, LabelledSeries, LoadBalancerSeries, Member, Observation, Sample, Series, Trial};
+use crate::cluster::{Droplet, LabelledSeries, LoadBalancerSeries, Observation, Sample, Series, Trial};
 
 /// The share of errors before the trial is measured over this many steps.
 const STEPS_BEFORE: u32 = 5;
 
 /// Returns `None` unless new droplets of a release serve beside those that they replace.
 pub async fn read(cloud: &impl Cloud, observation: &Observation, step: Duration) -> Result<Option<Trial>, CloudError> {
-    if observation.replacements().any(Member::is_unfinished) {
+    if observation.replacements().any(|new| new.is_unfinished() || !observation.is_extra(new)) {
         return Ok(None);
     }
     let new: Vec<&Droplet> = observation.replacements().map(|member| &member.droplet).collect();

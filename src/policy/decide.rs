@@ -308,8 +308,9 @@ fn refusals_down(
     let clone = observation.next_to_remove(spec, false);
     match clone {
         None if observation.serving().count() <= policy.min => found.push(Refusal::AtMinimum { min: policy.min }),
+        None if observation.kept_clone(spec).is_some() => found.push(Refusal::LastOfVersion),
         None => found.push(Refusal::NoClone { guests: observation.count_guests() }),
-        Some(clone) if clone.serves() && !observation.can_spare(clone.droplet.id, policy.min) => {
+        Some(clone) if clone.serves() && !observation.can_scale_down(clone.droplet.id, policy.min) => {
             found.push(Refusal::AtMinimum { min: policy.min });
         }
         Some(_) => {}

@@ -1,14 +1,39 @@
 //! The number of droplets that can be added: up to the maximum, and as many as the spending limit allows.
 
 use super::{Policy, Refusal};
-use crate::cluster::{ClusterSpec, Observation};
+use crate::cluster::{ClusterSpec, MAX_MEMBERS_BY_ID, Membership, Observation, Price};
 
 impl Policy {
     /// Returns how many droplets can be added, and why not more.
     #[must_use]
     pub fn room(&self, observation: &Observation, spec: &ClusterSpec) -> (usize, Refusal) {
-        let room = self.max.saturating_sub(observation.count());
-        let affordable = self.max_monthly_cost.map(|limit| affordable(limit, observation, spec));
+        self.room_for(observation.highest_clone_price(spec), 0, observation)
+    }
+
+    /// Returns how many droplets of this price can be added if `extra` more than the maximum are allowed, and why not more. The limits of
+    /// the account and the load balancer count, too.
+    pub(crate) fn free_places(
+        &self,
+        price: Option<Price>,
+        extra: usize,
+        observation: &Observation,
+    ) -> (usize, Refusal) {
+        let count = observation.count() + observation.other_droplets.unwrap_or_default();
+        let account = observation.droplet_limit.map(|limit| {
+            (usize::try_from(limit).unwrap_or(usize::MAX).saturating_sub(count), Refusal::DropletLimit { limit })
+        });
+        let by_id = observation.load_balancer.iter().filter(|balancer| balancer.membership == Membership::ById);
+        let load_balancer = by_id.map(|balancer| {
+            let count = balancer.members.len();
+            (MAX_MEMBERS_BY_ID.saturating_sub(count), Refusal::LoadBalancerFull { name: balancer.name.clone(), count })
+        });
+        let others = account.into_iter().chain(load_balancer);
+        others.fold(self.room_for(price, extra, observation), |least, next| if next.0 < least.0 { next } else { least })
+    }
+
+    fn room_for(&self, price: Option<Price>, extra: usize, observation: &Observation) -> (usize, Refusal) {
+        let room = (self.max + extra).saturating_sub(observation.count());
+        let affordable = self.max_monthly_cost.map(|limit| affordable(limit, price, observation));
         affordable
             .filter(|(affordable, _)| *affordable < room)
             .unwrap_or_else(|| (room, Refusal::AtMaximum { max: self.max, off: observation.count_off() }))
@@ -17,9 +42,9 @@ impl Policy {
 
 /// Returns how many droplets can be added for this many dollars a month in total: none while a price is unknown.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the quotient is between 0 and 10^9")]
-fn affordable(limit: u32, observation: &Observation, spec: &ClusterSpec) -> (usize, Refusal) {
+fn affordable(limit: u32, price: Option<Price>, observation: &Observation) -> (usize, Refusal) {
     let cost = observation.cost();
-    let price = observation.highest_clone_price(spec).filter(|_| cost.unknown == 0);
+    let price = price.filter(|_| cost.unknown == 0);
     // A hundredth of a cent absorbs rounding errors.
     let left = (f64::from(limit) + 0.0001 - cost.monthly).max(0.0);
     let count = price.map_or(0, |price| (left / price.monthly.max(0.01)) as usize);

@@ -7,7 +7,6 @@ mod evaluate;
 mod forecast;
 mod limits;
 mod refusal;
-mod release;
 mod schedule;
 pub mod target;
 mod thresholds;
@@ -17,9 +16,8 @@ pub use decide::decide;
 pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
 pub use forecast::{FORECAST_RANGE, Forecast, forecast};
 pub use refusal::{NotChanged, NotReleased, NotRemovable, Refusal};
-pub use release::{
-    CHECKS as RELEASE_CHECKS, ReleaseFailure, ReleaseStep, differences, is_replaceable, next_release_step,
-    release_batches, release_step_duration,
-};
 pub use schedule::{Limits, Schedule, ScheduleEntry, SchedulePeriod};
-pub use thresholds::{ForecastMode, Policy, ScalingMode, Thresholds};
+pub use thresholds::{ForecastMode, Policy, ReleasePolicy, ScalingMode, Thresholds};
+
+#[doc(hidden)]
+pub use crate::release::moved::*;

@@ -6,7 +6,8 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 use crate::cluster::{
-    FailureClass, Lock, MassFailure, Metric, Problem, elapsed, format_time_left, plural, seconds_left, short_list,
+    FailureClass, Lock, MassFailure, Metric, Problem, SERVING, elapsed, format_time_left, plural, seconds_left,
+    short_list,
 };
 
 /// The reason why an operation is not started, or ended early on purpose.
@@ -156,6 +157,12 @@ pub enum Refusal {
         /// The maximum.
         max: usize,
     },
+    /// The base droplet alone would serve another version.
+    #[error("one clone stays, because the base droplet runs another version")]
+    LastOfVersion,
+    /// All clones that should be behind the load balancer are there.
+    #[error("no clone has to be put back")]
+    NothingToAttach,
     /// There is no unfinished operation.
     #[error("there is no unfinished operation")]
     NothingToFinish,
@@ -222,7 +229,8 @@ pub enum NotChanged {
     #[error("it is off. Power it on first")]
     Off,
     #[error(
-        "the load balancer selects droplets by the tag {tag:?}, by which dropscale finds the base droplet. Let it select another tag"
+        "the load balancer selects droplets by the tag {tag:?}, which the base droplet must keep. To switch without downtime, give \
+         all serving droplets the tag {SERVING}{tag}, and then let the load balancer select that one"
     )]
     NeedsTag { tag: String },
 }
@@ -242,6 +250,25 @@ pub enum NotReleased {
     Changed,
     #[error("{version} does not work and is taken back: {why}")]
     Rejected { version: String, why: String },
+    #[error("the snapshot with the ID {id} no longer exists")]
+    SnapshotDeleted { id: u64 },
+    #[error("there is no size {size:?}{suggestion}")]
+    UnknownSize { size: String, suggestion: String },
+    #[error("the snapshot needs a disk of {needs_gib} GB, but {size} has {disk_gib} GB. Choose another --size")]
+    DiskTooSmall { size: String, disk_gib: u64, needs_gib: u64 },
+    #[error(
+        "the cluster would cost up to ${monthly}/mo, more than the spending limit of ${limit}/mo. Raise `max_monthly_cost`, remove \
+         clones, or choose a smaller --size"
+    )]
+    TooExpensive { monthly: String, limit: u32 },
+    #[error("the new droplet {name} is not behind the load balancer")]
+    Detached { name: String },
+    #[error("{failures} steps failed in a row: {}", class.describe())]
+    GaveUp { failures: u32, class: FailureClass },
+    #[error("{why}. {way_out}")]
+    Blocked { why: Box<Refusal>, way_out: String },
+    #[error("{version} is in use already")]
+    InUse { version: String },
 }
 
 impl Refusal {
@@ -276,6 +303,12 @@ impl Refusal {
     pub fn in_flight(lock: &Lock, now: Timestamp) -> Self {
         let lock_expires_in = Some(Lock::LEASE.saturating_sub(elapsed(lock.at, now)));
         Self::InFlight { host: lock.host.clone(), lock_expires_in }
+    }
+}
+
+impl From<NotReleased> for Refusal {
+    fn from(why: NotReleased) -> Self {
+        Self::NotReleased(why)
     }
 }
 

@@ -74,6 +74,15 @@ pub struct Policy {
     pub stale_after: Duration,
     /// Replace a clone that has failed its health check for this long. `None` turns this off.
     pub replace_unhealthy_after: Option<Duration>,
+    /// How versions are released.
+    pub release: ReleasePolicy,
+}
+
+/// How versions are released.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct ReleasePolicy {
+    /// Whether a base droplet that runs another version leaves the load balancer.
+    pub retires_base: bool,
 }
 
 impl Default for Policy {
@@ -95,6 +104,7 @@ impl Default for Policy {
             metrics_step: Duration::from_secs(120),
             stale_after: Duration::from_secs(600),
             replace_unhealthy_after: None,
+            release: ReleasePolicy::default(),
         }
     }
 }

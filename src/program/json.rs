@@ -7,9 +7,10 @@ use serde_json::{Map, Number, Value, json};
 
 use super::cluster_flags::ClusterFlags;
 use crate::cloud::Usage;
-use crate::cluster::{Member, Metric, Observation, Reading, seconds_left};
+use crate::cluster::{ClusterSpec, Member, Metric, Observation, Reading, seconds_left};
 use crate::config::Config;
 use crate::policy::{Policy, ScalingAction, Thresholds};
+use crate::release::ReleaseProgress;
 use crate::scaling::{Finding, OperationState, Outcome};
 use crate::worker::Evaluation;
 
@@ -64,6 +65,8 @@ fn readings<'a>(readings: impl Iterator<Item = (Metric, &'a Reading)>) -> Value 
 pub struct StatusValues<'a> {
     /// The cluster and the decision.
     pub evaluation: &'a Evaluation,
+    /// The cluster's configuration.
+    pub spec: &'a ClusterSpec,
     /// The configured scaling policy.
     pub policy: &'a Policy,
     /// The API requests of this process.
@@ -74,7 +77,7 @@ pub struct StatusValues<'a> {
 
 /// The document of `status`.
 #[must_use]
-pub fn status(StatusValues { evaluation, policy, usage, command_flags }: StatusValues<'_>) -> Value {
+pub fn status(StatusValues { evaluation, spec, policy, usage, command_flags }: StatusValues<'_>) -> Value {
     let Evaluation { observation, decision, findings, .. } = evaluation;
     let droplet = |member: &Member| {
         let mut map = metrics(&member.droplet.name, true, |metric| member.readings.get(&metric).map(|r| r.value));
@@ -111,6 +114,7 @@ pub fn status(StatusValues { evaluation, policy, usage, command_flags }: StatusV
         "pauseRemaining": observation.pause().map_or(0, seconds_left),
         "decision": **decision,
         "findings": findings.iter().map(finding).collect::<Vec<_>>(),
+        "release": ReleaseProgress::new(observation, spec, &evaluation.policy),
         "usage": usage,
         "at": observation.at,
     })

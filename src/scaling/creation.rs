@@ -19,22 +19,23 @@ impl<C: Cloud> DropletWork<'_, C> {
         let is_created = |response: Result<Droplet, CloudError>| match response {
             Ok(droplet) => {
                 was_seen = true;
-                Ok((droplet.status != DropletStatus::New).then_some(true))
+                Ok((droplet.status != DropletStatus::New).then_some(Some(droplet)))
             }
             // A new droplet can be missing for minutes. One that was seen before has been deleted.
-            Err(error) if error.is_not_found() => Ok(was_seen.then_some(false)),
+            Err(error) if error.is_not_found() => Ok(was_seen.then_some(None)),
             Err(error) => Err(error),
         };
+        let is_ready = |d: &Droplet| d.status == DropletStatus::Active && !d.locked && !d.addresses.is_empty();
         let is_booted = |response: Result<Droplet, CloudError>| match response {
-            Ok(d) if d.status == DropletStatus::Active && !d.locked && !d.addresses.is_empty() => Ok(Some(Some(d))),
+            Ok(d) if is_ready(&d) => Ok(Some(Some(d))),
             Ok(_) => Ok(None),
             Err(error) if error.is_not_found() => Ok(Some(None)),
             Err(error) => Err(error),
         };
         let limit = format_duration(timeout);
         let booted = match self.poll(timeout.saturating_sub(age), request, is_created).await? {
-            Some(true) => self.poll(timeout, request, is_booted).await?,
-            Some(false) => Some(None),
+            Some(Some(droplet)) if !is_ready(&droplet) => self.poll(timeout, request, is_booted).await?,
+            Some(created) => Some(created),
             None if was_seen && !self.has_creation_failed(clone.id).await => return Ok(None),
             None if was_seen => None,
             // It may still appear, so its pending tag must stay.

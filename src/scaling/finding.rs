@@ -12,6 +12,8 @@ use crate::cluster::{
 };
 use crate::policy::Limits;
 
+use super::ReleaseFinding;
+
 /// The importance of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -101,6 +103,8 @@ pub enum FindingKind {
         /// Those of this machine.
         own: (usize, usize),
     },
+    /// Something is wrong with a release.
+    Release(ReleaseFinding),
     /// A release replaces clones.
     Releasing {
         /// The name of its snapshot.
@@ -142,11 +146,13 @@ pub enum FindingKind {
     NeverActive,
     /// The droplet is not behind the load balancer.
     Detached,
-    /// A user has taken the clone out of the load balancer with `dropscale detach`.
+    /// The clone is one of several that have left the load balancer without being asked to.
+    DetachedTogether,
+    /// `dropscale detach` has taken the clone out of the load balancer, or a release the base droplet.
     TakenOut,
     /// The clone has an earlier version than the last release.
     Outdated,
-    /// The base droplet serves, and the last release is a snapshot of another droplet.
+    /// The base droplet serves, and runs another version than the one in use.
     BaseNotReplaced,
     /// The load balancer sends requests to the clone, but it has lost the cluster's tag.
     Untagged {
@@ -187,6 +193,7 @@ pub struct FindingKey {
     droplet: Option<DropletId>,
     kind: Discriminant<FindingKind>,
     problem: Option<Discriminant<Problem>>,
+    release: Option<Discriminant<ReleaseFinding>>,
     name: Option<String>,
 }
 
@@ -211,6 +218,7 @@ impl Finding {
             droplet: self.droplet,
             kind: discriminant(&self.kind),
             problem: if let FindingKind::Problem(problem) = &self.kind { Some(discriminant(problem)) } else { None },
+            release: if let FindingKind::Release(found) = &self.kind { Some(discriminant(found)) } else { None },
             name: match &self.kind {
                 FindingKind::DuplicateName { name, .. } | FindingKind::FirewallGap { name, .. } => Some(name.clone()),
                 _ => None,
@@ -222,7 +230,9 @@ impl Finding {
     #[must_use]
     pub fn level(&self) -> Level {
         match &self.kind {
+            FindingKind::Release(found) => found.level(),
             FindingKind::MassFailure(_)
+            | FindingKind::DetachedTogether
             | FindingKind::Problem(Problem::UnknownTag { .. } | Problem::SnapshotDeleted { .. }) => Level::Error,
             FindingKind::Problem(problem) if problem.is_misconfiguration() => Level::Error,
             FindingKind::Problem(Problem::SeveralSnapshots { .. } | Problem::NotReleased { .. })
@@ -250,6 +260,7 @@ impl Finding {
                 | FindingKind::Off
                 | FindingKind::NeverActive
                 | FindingKind::Detached
+                | FindingKind::DetachedTogether
                 | FindingKind::TakenOut
         )
     }
@@ -336,6 +347,7 @@ impl FindingGroup<'_> {
         let (is, was, cost) = (self.number("is", "are"), self.number("was", "were"), self.cost());
         match &first.kind {
             FindingKind::Problem(problem) => problem.what(),
+            FindingKind::Release(found) => found.what(),
             FindingKind::TooManyDroplets { count, max, guests } => {
                 let guests = match guests {
                     0 => String::new(),
@@ -368,7 +380,7 @@ impl FindingGroup<'_> {
                 format!("{host} keeps {min} to {max} droplets, and this machine {own_min} to {own_max}")
             }
             FindingKind::Releasing { snapshot, new, all } => {
-                format!("{snapshot} is being released: {new} of {} have it", plural(*all, "clone"))
+                format!("{snapshot} is being released: it runs on {new} of {}", plural(*all, "clone"))
             }
             FindingKind::ScaledRepeatedly { times } => {
                 format!("the cluster was scaled {times} times within its cooldown")
@@ -388,9 +400,13 @@ impl FindingGroup<'_> {
             }
             FindingKind::Off => format!("{who} {is} off and still billed{cost}"),
             FindingKind::NeverActive => format!("{who} {is} still not active{cost}"),
-            FindingKind::Detached => format!("{who} {is} not behind the load balancer and still billed{cost}"),
+            FindingKind::Detached | FindingKind::DetachedTogether => {
+                format!("{who} {is} not behind the load balancer and still billed{cost}")
+            }
             FindingKind::TakenOut => format!("{who} {was} taken out of the load balancer{cost}"),
-            FindingKind::Outdated => format!("{who} {} an earlier version", self.number("runs", "run")),
+            FindingKind::Outdated => {
+                format!("{who} {} another version than the one in use", self.number("runs", "run"))
+            }
             FindingKind::BaseNotReplaced => format!("{who} was not replaced by the last release"),
             FindingKind::Untagged { tag } => {
                 format!("{who} {} the cluster's tag {tag:?}", self.number("lacks", "lack"))
@@ -411,6 +427,10 @@ impl FindingGroup<'_> {
     pub fn consequence(&self) -> &'static str {
         match &self.0[0].kind {
             FindingKind::Problem(problem) => problem.consequence(),
+            FindingKind::Release(found) => found.consequence(),
+            FindingKind::DetachedTogether => {
+                "They get no requests. Terraform does this with `droplet_ids`, but not with `droplet_tag`."
+            }
             FindingKind::TooManyDroplets { .. } => "Autoscaling removes clones until the maximum is reached.",
             FindingKind::MassFailure(_) => "Autoscaling removes nothing until it passes.",
             FindingKind::DuplicateName { .. } => "Commands need an ID to tell them apart.",
@@ -456,6 +476,8 @@ impl FindingGroup<'_> {
         let them = self.number("it", "them");
         match &self.0[0].kind {
             FindingKind::Problem(problem) => problem.solution(),
+            FindingKind::Release(found) => found.solution(),
+            FindingKind::DetachedTogether => "put them back with `dropscale attach --all`".to_owned(),
             FindingKind::TooManyDroplets { count, .. } => {
                 format!("to keep them, set `max = {count}` in the configuration")
             }
@@ -485,9 +507,11 @@ impl FindingGroup<'_> {
                 self.or_remove(&format!("check {them} at https://cloud.digitalocean.com/droplets"))
             }
             FindingKind::Detached => self.or_remove(&self.with_command(&format!("put {them} back"))),
-            FindingKind::Outdated => "run `dropscale deploy` to replace it".replace("it", them),
+            FindingKind::Outdated => {
+                format!("run `{}` to replace {them}", self.0[0].command.as_deref().unwrap_or("dropscale deploy"))
+            }
             FindingKind::TakenOut => self.with_command(&format!("put {them} back")),
-            FindingKind::BaseNotReplaced => self.with_command("update it, or take it out of the load balancer"),
+            FindingKind::BaseNotReplaced => self.with_command("let a clone take its place"),
             FindingKind::Untagged { .. } => self.with_command("add the tag"),
             FindingKind::Unhealthy => self.or_remove(self.number("check its server", "check their servers")),
             FindingKind::NoMetrics { silent_for: Some(_) } => format!("restart the metrics agent on {them}"),

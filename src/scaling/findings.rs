@@ -7,13 +7,14 @@ use std::time::Duration;
 use shell_words::quote;
 
 use crate::cluster::{
-    ClusterSpec, DETACHED_TAG, Droplet, DropletId, DropletStatus, Health, Member, Observation, ReleaseState, Role,
+    ClusterSpec, DETACHED_TAG, Droplet, DropletId, DropletStatus, Health, Member, Observation, RETIRED_TAG, Role,
     elapsed,
 };
 use crate::policy::{Limits, Policy};
+use crate::release::deploy_command;
 
 use super::operations::{attach_command, power_on_command};
-use super::{Finding, FindingKind};
+use super::{Finding, FindingKind, release_findings};
 
 /// Returns everything that is wrong, the most important first.
 #[must_use]
@@ -22,7 +23,7 @@ pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
     let mut findings: Vec<Finding> = problems
         .chain(check_cluster(observation, policy))
         .chain(check_base_tags(observation, spec, policy))
-        .chain(check_release(observation, spec))
+        .chain(release_findings::check(observation, spec, policy))
         .chain(check_presences(observation))
         .map(Finding::for_cluster)
         .chain(check_load_balancer(observation, spec))
@@ -30,6 +31,13 @@ pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
         .chain(firewall_gaps(observation, spec))
         .collect();
     findings.extend(observation.members.iter().flat_map(|member| check_droplet(member, observation, spec)));
+    // One clone may have been taken out in the control panel. Several at once are the work of a program.
+    let stray: BTreeSet<DropletId> = observation.stray_clones(spec).map(|clone| clone.droplet.id).collect();
+    for finding in findings.iter_mut().filter(|finding| finding.kind == FindingKind::Detached && stray.len() > 1) {
+        if finding.droplet.is_some_and(|id| stray.contains(&id)) {
+            finding.kind = FindingKind::DetachedTogether;
+        }
+    }
     findings.sort_by_key(|finding| Reverse(finding.level()));
     findings
 }
@@ -62,14 +70,6 @@ pub fn other_limits(observation: &Observation, configured: &Policy) -> Option<Fi
     let limits = (scaler.min, scaler.max);
     let finding = || Finding::for_cluster(FindingKind::OtherLimits { host: scaler.host.clone(), limits, own });
     (limits != own).then(finding)
-}
-
-fn check_release(observation: &Observation, spec: &ClusterSpec) -> Option<FindingKind> {
-    let release = observation.release.as_ref().filter(|_| observation.releasing.is_some())?;
-    let version = if release.state == ReleaseState::Trial { &release.other } else { &release.in_use };
-    let clones = || observation.members.iter().filter(|member| member.role == Role::Clone);
-    let new = clones().filter(|clone| version.is_of(&clone.droplet, spec) == Some(true)).count();
-    Some(FindingKind::Releasing { snapshot: observation.image_name(version.image), new, all: clones().count() })
 }
 
 fn check_load_balancer(observation: &Observation, spec: &ClusterSpec) -> Option<Finding> {
@@ -148,7 +148,7 @@ fn check_droplet(member: &Member, observation: &Observation, spec: &ClusterSpec)
         check_metrics(member, spec),
         (member.role == Role::Guest).then_some(FindingKind::Guest),
         (observation.releasing.is_none() && observation.is_outdated(member, spec)).then_some(FindingKind::Outdated),
-        has_other_version(member, observation).then_some(FindingKind::BaseNotReplaced),
+        has_other_version(member, observation, spec).then_some(FindingKind::BaseNotReplaced),
     ];
     let finding = |kind| {
         let is_useless = match kind {
@@ -173,7 +173,8 @@ fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Op
         FindingKind::Off => dropscale("power-on"),
         FindingKind::Detached if is_guest => attach_command(observation.load_balancer.as_ref()?, id),
         FindingKind::Detached | FindingKind::TakenOut | FindingKind::Untagged { .. } => dropscale("attach"),
-        FindingKind::BaseNotReplaced => dropscale("detach"),
+        FindingKind::Outdated => deploy_command(observation.release.as_ref()?.in_use.image, observation),
+        FindingKind::BaseNotReplaced => command(&FindingKind::Outdated, member, observation)? + " --retire-base",
         FindingKind::Unhealthy => observation.load_balancer.as_ref()?.health_check_command(droplet),
         FindingKind::NoMetrics { silent_for: Some(_) } => droplet.ssh_command("systemctl restart do-agent"),
         FindingKind::NoMetrics { silent_for: None } => droplet.install_agent_command(),
@@ -183,12 +184,11 @@ fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Op
     })
 }
 
-/// Returns true for the base droplet if it serves beside clones from a snapshot of another droplet.
-fn has_other_version(member: &Member, observation: &Observation) -> bool {
-    let is_accepted = observation.release.as_ref().is_some_and(|release| release.state == ReleaseState::Accepted);
-    let source = observation.snapshot.as_ref().and_then(|snapshot| snapshot.droplet);
-    let is_other = source.is_some_and(|source| source != member.droplet.id);
-    member.role == Role::Base && member.is_in_rotation() && is_accepted && is_other
+/// Returns true for a base droplet that serves another version, unless there is more to say about that.
+fn has_other_version(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
+    let is_other =
+        member.role == Role::Base && observation.releasing.is_none() && observation.outdated_base().is_some();
+    is_other && release_findings::check_served(observation, spec).is_none()
 }
 
 /// Returns why a droplet gets no traffic.
@@ -201,7 +201,8 @@ fn check_serving(member: &Member, observation: &Observation, spec: &ClusterSpec)
             Some(FindingKind::Untagged { tag: spec.tag.clone() })
         }
         (DropletStatus::Active, Some(_)) if !member.attached => {
-            let is_intended = member.role == Role::Clone && member.droplet.has_tag(DETACHED_TAG);
+            let is_intended =
+                member.droplet.has_tag(if member.role == Role::Base { RETIRED_TAG } else { DETACHED_TAG });
             Some(if is_intended { FindingKind::TakenOut } else { FindingKind::Detached })
         }
         // A new droplet fails the check until it has booted.

@@ -64,7 +64,6 @@ fn written_at(tag: &str, prefix: &str) -> Option<Timestamp> {
         .or_else(|| parse_replaces(tag).map(|(_, at)| at))
         .or_else(|| parse_releasing(prefix, tag).map(|(_, at)| at))
         .or_else(|| Presence::parse(prefix, tag).map(|presence| presence.at))
-        .or_else(|| TemporaryLimits::parse(prefix, tag).map(|limits| limits.at))
 }
 
 /// The tags of past operations that no droplet has any more, and expired entries of the cluster's log.
@@ -75,6 +74,8 @@ pub fn unused_tags(all: &[TagSummary], spec: &ClusterSpec, policy: &Policy, now:
     let is_unused = |tag: &str| {
         let ended_at = written_at(tag, prefix)
             .or_else(|| Backoff::parse(prefix, tag).map(|backoff| backoff.until))
+            .or_else(|| Backoff::parse(&spec.release_prefix(), tag).map(|backoff| backoff.until))
+            .or_else(|| TemporaryLimits::parse(prefix, tag).map(|limits| limits.until))
             .or_else(|| Pause::parse(prefix, tag).map(|pause| pause.until));
         ended_at.is_some_and(|at| elapsed(at, now) > longest)
             || Marker::parse(prefix, tag).is_some_and(|marker| marker.is_in_future(now))

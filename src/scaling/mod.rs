@@ -7,6 +7,7 @@
 //! the results. `findings` reports what is wrong with a cluster, and `adopt` takes over droplets that dropscale did not create.
 
 mod adopt;
+mod batch;
 mod check;
 mod creation;
 mod finding;
@@ -17,6 +18,8 @@ mod operation;
 mod operations;
 mod plan;
 mod progress;
+mod release_findings;
+mod release_tags;
 mod result;
 mod run;
 mod scaler;
@@ -25,6 +28,7 @@ mod traffic;
 mod work;
 
 pub use crate::policy::{NotRemovable, Refusal};
+pub use crate::release::Deployment;
 pub use adopt::{AdoptError, adopt, check_adoptable, operation_tags};
 pub use finding::{Finding, FindingGroup, FindingKey, FindingKind, Level, group_findings};
 pub use findings::{findings, other_limits};
@@ -32,10 +36,11 @@ pub use housekeeping::{delete_tags, expired_tags, has_recent_unused_tags, unused
 pub use lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
 pub use operation::{Operation, OperationKind};
 pub use operations::{
-    Change, Deployment, Selection, change_to_count, has_unfinished, new_droplet, removal_requests, unfinished_clones,
+    Change, Selection, change_to_count, has_unfinished, new_droplet, removal_requests, unfinished_clones,
 };
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
+pub use release_findings::ReleaseFinding;
 pub use run::Reporter;
 pub use scaler::{Nonces, Scaler};
 

@@ -76,6 +76,13 @@ pub struct OperationKind {
     pub request: fn(Option<DropletId>) -> Option<Change>,
 }
 
+impl OperationKind {
+    /// Returns true for the start and the steps of a release.
+    pub(crate) fn is_of_release(&self) -> bool {
+        [Self::DEPLOY, Self::REPLACE].contains(&self)
+    }
+}
+
 impl PartialEq for OperationKind {
     fn eq(&self, other: &Self) -> bool {
         self.key == other.key

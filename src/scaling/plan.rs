@@ -10,6 +10,9 @@ use crate::policy::{NotChanged, Policy, Refusal};
 
 use super::Change;
 
+/// The start of a warning about tags that earlier versions cannot read.
+pub(super) const UPGRADE_OTHERS: &str = "upgrade older installations of dropscale that scale this cluster: they";
+
 /// The effect of an operation.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Plan {

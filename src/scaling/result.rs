@@ -76,8 +76,9 @@ impl Achievement {
         Self { texts, is_complete: false }
     }
 
-    fn describe(self, names: &[&str]) -> String {
-        format!("{} {}", names.join(", "), self.texts[usize::from(names.len() > 1)])
+    fn describe(self, names: &[&str], version: Option<&String>) -> String {
+        let version = version.map(|version| format!(" with {version}")).unwrap_or_default();
+        format!("{}{version} {}", names.join(", "), self.texts[usize::from(names.len() > 1)]).trim_end().to_owned()
     }
 }
 
@@ -86,13 +87,29 @@ impl Achievement {
 pub(super) struct Done {
     name: String,
     what: Achievement,
+    /// The droplet's version, in a release.
+    version: Option<String>,
     /// Set if there is more to say than for the other droplets.
     remark: Option<String>,
 }
 
 impl Done {
     pub fn new(name: &str, what: Achievement) -> Self {
-        Self { name: name.to_owned(), what, remark: None }
+        Self { name: name.to_owned(), what, version: None, remark: None }
+    }
+
+    /// Something that was done to the cluster.
+    pub fn sentence(text: String) -> Self {
+        Self { name: text, what: Achievement::new([""; 2]), version: None, remark: None }
+    }
+
+    /// Adds the droplet's version.
+    pub fn of(self, version: &str) -> Self {
+        Self { version: Some(version.to_owned()), ..self }
+    }
+
+    pub fn is(&self, what: Achievement) -> bool {
+        self.what == what
     }
 
     pub fn is_complete(&self) -> bool {
@@ -106,7 +123,7 @@ impl Done {
     }
 
     pub fn text(&self) -> String {
-        let text = self.what.describe(&[&self.name]);
+        let text = self.what.describe(&[&self.name], self.version.as_ref());
         self.remark.as_ref().map_or_else(|| text.clone(), |remark| format!("{text} ({remark})"))
     }
 }
@@ -116,14 +133,14 @@ pub(super) type DropletResult = Result<Done, Stop>;
 
 /// The result for a droplet or for an operation on several droplets: it is done only if everything is.
 pub(super) fn summarize<'a>(results: impl IntoIterator<Item = &'a DropletResult>) -> Outcome {
-    let (mut groups, mut texts): (Vec<(Achievement, Vec<&str>)>, Vec<String>) = Default::default();
+    let (mut groups, mut texts): (Vec<(&Done, Vec<&str>)>, Vec<String>) = Default::default();
     let (mut is_refused, mut is_failed) = (false, false);
     for result in results {
         let text = match result {
-            Ok(Done { name, what, remark: None }) => {
-                match groups.iter_mut().find(|(same, _)| same == what) {
+            Ok(done @ Done { name, remark: None, .. }) => {
+                match groups.iter_mut().find(|(same, _)| (same.what, &same.version) == (done.what, &done.version)) {
                     Some((_, names)) => names.push(name),
-                    None => groups.push((*what, vec![name])),
+                    None => groups.push((done, vec![name])),
                 }
                 continue;
             }
@@ -139,7 +156,7 @@ pub(super) fn summarize<'a>(results: impl IntoIterator<Item = &'a DropletResult>
             texts.push(text);
         }
     }
-    let groups = groups.iter().map(|(what, names)| what.describe(names));
+    let groups = groups.iter().map(|(first, names)| first.what.describe(names, first.version.as_ref()));
     let text = groups.chain(texts).collect::<Vec<_>>().join("; ");
     match (is_failed, is_refused) {
         (true, _) => Outcome::Failed(text),

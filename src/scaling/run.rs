@@ -8,7 +8,8 @@ use tokio::time::{Instant, timeout};
 
 use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{
-    ClusterSpec, Droplet, DropletId, LogEntry, LoggedReason, Marker, Member, Nonce, Observation, OperationTag,
+    ClusterSpec, Droplet, DropletId, FailureClass, LabelledSeries, LogEntry, LoggedReason, Marker, Member, Nonce,
+    Observation, OperationTag,
 };
 use crate::observe::Observer;
 use crate::policy::{Policy, Refusal};
@@ -47,6 +48,10 @@ pub(super) struct Run<C> {
     pub operation: Operation,
     pub nonce: Nonce,
     pub reader: AsyncMutex<Reader<C>>,
+    /// The last health checks that a clone of a batch has read, and when.
+    pub health_checks: AsyncMutex<Option<(Instant, Vec<LabelledSeries>)>>,
+    /// Held by the clone of a release that starts next.
+    pub turn: AsyncMutex<()>,
     /// The lock on the cluster, once the operation has something to change.
     pub lease: OnceLock<Lease<C>>,
     /// The marker that it has written.
@@ -55,6 +60,8 @@ pub(super) struct Run<C> {
     pub log_tag: OnceLock<String>,
     /// Set if a removal has found that the cluster needs its clones.
     pub needs_clones: OnceLock<Refusal>,
+    /// Set if a release has made progress (`None`), or has lost a droplet.
+    pub release_result: OnceLock<Option<FailureClass>>,
     /// By the position of the clone.
     pub remains: Mutex<BTreeMap<usize, Remains>>,
     pub state: Mutex<OperationState>,
@@ -90,6 +97,11 @@ impl<C: Cloud> Run<C> {
         self.operation.change == Change::Replace
     }
 
+    /// Decides about the backoff of the release. Only the first call counts.
+    pub fn set_release_result(&self, failure: Option<FailureClass>) {
+        self.release_result.get_or_init(|| failure);
+    }
+
     /// The tag for the clone at this position. Each clone has its own, so that it can be found by it.
     pub fn operation_tag(&self, index: usize) -> OperationTag {
         OperationTag { at: self.cloud.clock().now(), nonce: self.nonce.for_clone(index) }
@@ -99,7 +111,6 @@ impl<C: Cloud> Run<C> {
     pub fn log(&self, observation: &Observation, count_after: usize) -> &String {
         self.log_tag.get_or_init(|| {
             let reason = match &self.operation.decision {
-                _ if self.is_release() => LoggedReason::word("release"),
                 Some(decision) => decision.logged_reason(),
                 None => LoggedReason::word("manual"),
             };

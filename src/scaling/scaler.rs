@@ -86,10 +86,13 @@ impl<C: Cloud> Scaler<C> {
             operation,
             nonce,
             reader: AsyncMutex::new(Reader { observer, last: None }),
+            health_checks: AsyncMutex::default(),
+            turn: AsyncMutex::default(),
             lease: OnceLock::new(),
             marker: OnceLock::new(),
             log_tag: OnceLock::new(),
             needs_clones: OnceLock::new(),
+            release_result: OnceLock::new(),
             remains: Mutex::default(),
             state: Mutex::new(state),
             report,
@@ -99,17 +102,8 @@ impl<C: Cloud> Scaler<C> {
     /// Ends an operation: writes the backoff if it achieved nothing, deletes marker and log entry if it changed nothing, releases the
     /// lock, and reports the outcome.
     async fn finish(&self, run: &Run<C>, results: Vec<DropletResult>) -> OperationState {
-        let failure = results.iter().find_map(|result| match result {
-            Err(Stop::Failed { class, .. }) => Some(*class),
-            _ => None,
-        });
-        let is_interrupted = *self.stop.borrow();
-        if !run.operation.kind().is_scaling {
-            // It says nothing about the next automatic operation.
-        } else if results.iter().any(|result| result.as_ref().is_ok_and(Done::is_complete)) {
-            clear_backoffs(run).await;
-        } else if let Some(class) = failure.filter(|_| !is_interrupted) {
-            write_backoff(run, class).await;
+        if run.operation.kind().is_scaling && !*self.stop.borrow() {
+            update_backoff(run, &results).await;
         }
         if lock(&run.remains).is_empty() {
             let marker = run.marker.get().map(|marker| marker.tag(&run.spec.clone_prefix));
@@ -130,32 +124,52 @@ fn interrupted(kind: &OperationKind) -> Stop {
     Stop::failed(FailureClass::Api, "interrupted").and(if kind.is_scaling { HOW_TO_FINISH } else { "Run it again" })
 }
 
-async fn read_backoffs<C: Cloud>(run: &Run<C>) -> Vec<Backoff> {
+/// Writes a backoff after a failure, and deletes it after a success. A release has its own, so that it never delays scaling.
+async fn update_backoff<C: Cloud>(run: &Run<C>, results: &[DropletResult]) {
+    let failure = results.iter().find_map(|result| match result {
+        Err(Stop::Failed { class, .. }) => Some(*class),
+        _ => None,
+    });
+    let has_succeeded = results.iter().any(|result| result.as_ref().is_ok_and(Done::is_complete));
+    let (prefix, has_succeeded, failure) = match run.release_result.get() {
+        Some(failure) => (run.spec.release_prefix(), failure.is_none(), *failure),
+        // A droplet that has started can still fail, so that is no success yet.
+        None if run.is_release() => (run.spec.release_prefix(), false, failure),
+        None => (run.spec.clone_prefix.clone(), has_succeeded, failure),
+    };
+    if has_succeeded {
+        clear_backoffs(run, &prefix).await;
+    } else if let Some(class) = failure {
+        write_backoff(run, &prefix, class).await;
+    }
+}
+
+async fn read_backoffs<C: Cloud>(run: &Run<C>, prefix: &str) -> Vec<Backoff> {
     let Some(base) = run.base() else { return Vec::new() };
     let tags = run.cloud.droplet(base).await.map(|d| d.tags).unwrap_or_default();
-    let mut known: Vec<Backoff> = tags.iter().filter_map(|t| Backoff::parse(&run.spec.clone_prefix, t)).collect();
+    let mut known: Vec<Backoff> = tags.iter().filter_map(|t| Backoff::parse(prefix, t)).collect();
     known.sort();
     known
 }
 
-async fn clear_backoffs<C: Cloud>(run: &Run<C>) {
-    for backoff in read_backoffs(run).await {
-        run.attempt(run.cloud.delete_tag(&backoff.tag(&run.spec.clone_prefix))).await;
+async fn clear_backoffs<C: Cloud>(run: &Run<C>, prefix: &str) {
+    for backoff in read_backoffs(run, prefix).await {
+        run.attempt(run.cloud.delete_tag(&backoff.tag(prefix))).await;
     }
 }
 
 /// Writes the backoff after this failure, and deletes earlier ones.
-async fn write_backoff<C: Cloud>(run: &Run<C>, class: FailureClass) {
+async fn write_backoff<C: Cloud>(run: &Run<C>, prefix: &str, class: FailureClass) {
     let Some(base) = run.base() else { return };
-    let known = read_backoffs(run).await;
+    let known = read_backoffs(run, prefix).await;
     let failures = known.last().map_or(0, |b| b.failures).saturating_add(1);
     let backoff = Backoff::after(class, failures, run.cloud.clock().now(), &run.spec.timing);
-    let tag = backoff.tag(&run.spec.clone_prefix);
+    let tag = backoff.tag(prefix);
     if !run.attempt(run.cloud.add_tag(&tag, base)).await {
         return;
     }
     // Tags hold whole seconds: two backoffs are the same if their tags are.
-    for old in known.iter().map(|old| old.tag(&run.spec.clone_prefix)).filter(|old| *old != tag) {
+    for old in known.iter().map(|old| old.tag(prefix)).filter(|old| *old != tag) {
         run.attempt(run.cloud.delete_tag(&old)).await;
     }
 }

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use tokio::time::{Instant, sleep};
 
 use crate::cloud::Cloud;
-use crate::cluster::{Lock, Marker, Observation, Pause, TemporaryLimits, elapsed};
+use crate::cluster::{FailureClass, Lock, Marker, Observation, Pause, TemporaryLimits, elapsed};
 use crate::policy::Refusal;
 
 use super::lease::Lease;
 use super::result::Stop;
+use super::run::lock;
 use super::work::DropletWork;
 use super::{Change, Phase, Plan};
 
@@ -19,14 +20,26 @@ impl<C: Cloud> DropletWork<'_, C> {
     /// the first plan is refused, nothing was written.
     pub async fn lock_cluster(&self) -> Result<(Arc<Observation>, Plan), Stop> {
         self.enter(Phase::Lock);
-        let observation = self.read_cluster().await?;
-        self.run.plan(&observation, self.run.plan_options())?;
-        let base = observation.require_base(&self.run.spec).map_err(Refusal::from)?.droplet.id;
+        let is_release = self.run.operation.kind().is_of_release();
+        let known_base = self.run.reader.lock().await.observer.base();
+        // The driver of a release has just planned its step.
+        let base = if let Some(base) = known_base.filter(|_| is_release) {
+            base
+        } else {
+            let observation = self.read_cluster().await?;
+            self.run.plan(&observation, self.run.plan_options())?;
+            observation.require_base(&self.run.spec).map_err(Refusal::from)?.droplet.id
+        };
         let lease =
             || Lease::new(Arc::clone(&self.run.cloud), Arc::clone(&self.run.spec), base, self.run.nonce.clone());
         let base_tags = self.run.lease.get_or_init(lease).acquire().await?;
         self.check_pause(&base_tags)?;
-        let mut observation = self.read_cluster().await?;
+        // A list that shows this lock also shows the last release that was written before it.
+        let is_current = |seen: &Observation| !is_release || seen.locks.iter().any(|lock| lock.nonce == self.run.nonce);
+        let mut observation = self.read_cluster_until(is_current).await?;
+        for tag in &observation.lost.restorable {
+            self.tag(tag, base).await?;
+        }
         // Lists are updated late and may still show the lock of a controller that has withdrawn from the base droplet.
         let listed = observation.droplet(base).map(|base| base.tags.clone()).unwrap_or_default();
         let is_withdrawn =
@@ -51,6 +64,23 @@ impl<C: Cloud> DropletWork<'_, C> {
         }
     }
 
+    /// Reads the cluster until its list, which is updated late, shows a change.
+    pub async fn read_cluster_until(
+        &self,
+        is_current: impl Fn(&Observation) -> bool,
+    ) -> Result<Arc<Observation>, Stop> {
+        let deadline = Instant::now() + self.run.spec.timing.attach;
+        loop {
+            let observation = self.read_cluster().await?;
+            if is_current(&observation) {
+                return Ok(observation);
+            } else if Instant::now() >= deadline {
+                return Err(Stop::failed(FailureClass::Api, "the list of droplets does not show their current tags"));
+            }
+            sleep(self.run.spec.timing.step_poll).await;
+        }
+    }
+
     /// Reads the cluster again, and the health checks if a clone may be removed. Retries temporary errors. Clones that need
     /// it at the same moment share one observation.
     pub async fn read_cluster(&self) -> Result<Arc<Observation>, Stop> {
@@ -58,7 +88,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         let deadline = called_at + self.run.spec.timing.attach;
         let mut reader = self.run.reader.lock().await;
         if let Some((started_at, observation)) = &reader.last
-            && *started_at > called_at
+            && *started_at + self.shared_age() > called_at
         {
             return Ok(Arc::clone(observation));
         }
@@ -67,6 +97,8 @@ impl<C: Cloud> DropletWork<'_, C> {
             let started_at = Instant::now();
             let observation = match self.run.operation.change {
                 Change::Up(_) => reader.observer.read().await,
+                Change::Deploy(_) if lock(&self.run.state).droplet().is_some() => reader.observer.read().await,
+                Change::Deploy(_) => Box::pin(reader.observer.read_for_release()).await,
                 _ => reader.observer.read_with_health().await,
             };
             match observation {

@@ -4,7 +4,6 @@ use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{
     Droplet, DropletId, FailureClass, Health, LoadBalancer, Membership, Observation, format_duration,
 };
-use crate::observe::health;
 
 use super::result::Stop;
 use super::work::{DropletWork, TaggedClone};
@@ -49,11 +48,12 @@ impl<C: Cloud> DropletWork<'_, C> {
         let droplets: Vec<&Droplet> = others.chain([droplet]).collect();
         let mut responses_without_health = 0_u32;
         let mut last_health = Health::Unknown;
+        let interval = timing.step_poll.max(timing.metrics_step / 8);
         let result = self
             .poll_every(
-                timing.step_poll.max(timing.metrics_step / 8),
+                interval,
                 timing.health_known(),
-                || health::fetch(&*self.run.cloud, &balancer.id, &droplets, timing.metrics_step),
+                || self.read_health(balancer, &droplets, interval),
                 |response| {
                     let health_by_droplet = response?;
                     responses_without_health =

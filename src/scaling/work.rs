@@ -144,7 +144,7 @@ impl<C: Cloud> DropletWork<'_, C> {
 
     fn min_interval(&self) -> Duration {
         let active = lock(&self.run.state).clones.iter().filter(|clone| clone.current().is_some()).count();
-        INTERVAL_PER_CLONE.saturating_mul(u32::try_from(active).unwrap_or(u32::MAX))
+        INTERVAL_PER_CLONE.saturating_mul(u32::try_from(active).unwrap_or(u32::MAX)).max(self.shared_age() * 2 / 3)
     }
 
     /// Reads something, and retries temporary errors. Returns `None` if it does not exist.

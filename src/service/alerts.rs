@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::cloud::CloudErrorKind;
-use crate::cluster::{Problem, ReleaseState, elapsed, short_list};
+use crate::cluster::{Problem, ReleaseKind, ReleaseState, elapsed, short_list};
 use crate::config::NotifyEvent;
 use crate::policy::{Reason, Refusal};
 use crate::scaling::FindingKind;
@@ -118,7 +118,8 @@ impl Alerts {
 impl Alert {
     fn is_new(&self, event: NotifyEvent, now: Timestamp) -> bool {
         // The API is unavailable for a moment now and then, and new droplets have no metrics yet.
-        let delay = if event == NotifyEvent::CannotScale { CALM } else { Duration::ZERO };
+        let delay =
+            if matches!(event, NotifyEvent::CannotScale | NotifyEvent::ReleaseProblem) { CALM } else { Duration::ZERO };
         let is_recent = self.notified_at.is_some_and(|at| elapsed(at, now) < MIN_INTERVAL);
         !self.is_open && !is_recent && self.last_seen == now && elapsed(self.since, now) >= delay
     }
@@ -147,7 +148,12 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
             {
                 add(NotifyEvent::CannotScale, None, finding.text());
             }
-            FindingKind::MassFailure(_) | FindingKind::Off | FindingKind::NeverActive | FindingKind::Unhealthy => {
+            FindingKind::Release(_) => add(NotifyEvent::ReleaseProblem, None, finding.text()),
+            FindingKind::DetachedTogether
+            | FindingKind::MassFailure(_)
+            | FindingKind::Off
+            | FindingKind::NeverActive
+            | FindingKind::Unhealthy => {
                 add(NotifyEvent::DropletFailing, finding.droplet.map(|id| id.0), finding.text());
             }
             _ => {}
@@ -155,8 +161,10 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
     }
     if let Some(observation) = cluster.observation.as_deref().filter(|observation| observation.releasing.is_some())
         && let Some(release) = &observation.release
+        && let Some(record) = observation.release_record().filter(|record| record.kind != ReleaseKind::Repair)
     {
-        let (number, in_use) = (Some(release.number.into()), observation.image_name(release.in_use.image));
+        let (number, in_use) = (Some(record.id.into()), observation.image_name(release.in_use.image));
+        let why = record.verdict.map(|verdict| format!(" ({})", verdict.reason())).unwrap_or_default();
         match release.state {
             ReleaseState::Trial => {}
             ReleaseState::Accepted => {
@@ -167,7 +175,7 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
                 add(
                     NotifyEvent::ReleaseRejected,
                     number,
-                    format!("{other} was taken back, and {in_use} is in use again"),
+                    format!("{other} was taken back, and {in_use} is in use again{why}"),
                 );
             }
         }

@@ -45,7 +45,13 @@ fn refreshed_at(cluster: &ClusterState) -> Option<Timestamp> {
 pub fn status(config: &Config, state: &AppState) -> Result<Value, String> {
     let evaluation = &evaluation(&state.clusters[0])?;
     let (policy, command_flags) = (&config.cluster().policy, &ClusterFlags::default());
-    Ok(json::status(StatusValues { evaluation, policy, usage: state.usage, command_flags }))
+    Ok(json::status(StatusValues {
+        evaluation,
+        spec: &state.clusters[0].spec,
+        policy,
+        usage: state.usage,
+        command_flags,
+    }))
 }
 
 /// Returns the document of `auto` for the last evaluation. Waits until the operation that it started has ended.

@@ -85,10 +85,14 @@ impl<'a, C: Cloud> Builder<'a, C> {
         }
         let balancer = match &proposal.load_balancer {
             Wanted::Found(balancer) => balancer.clone(),
-            Wanted::Missing(new) => self.create_load_balancer(new).await?,
+            Wanted::Missing(new) => {
+                self.cloud.add_tag(&new.tag, base.id).await?;
+                self.create_load_balancer(new).await?
+            }
         };
-        let is_new_member = !is_member(&balancer, base);
-        if proposal.must_attach_to(&balancer) {
+        let is_new = matches!(proposal.load_balancer, Wanted::Missing(_));
+        let is_new_member = is_new || !is_member(&balancer, base);
+        if !is_new && proposal.must_attach_to(&balancer) {
             match &balancer.membership {
                 Membership::ById => self.cloud.attach(&balancer.id, &[base.id]).await?,
                 Membership::ByTag(tag) => self.cloud.add_tag(tag, base.id).await?,

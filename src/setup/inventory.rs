@@ -3,7 +3,7 @@
 use futures::future;
 
 use crate::cloud::{Cloud, Result};
-use crate::cluster::{Droplet, DropletId, Image, LoadBalancer, Membership, owning_cluster, power_on_tag};
+use crate::cluster::{Droplet, DropletId, Image, LoadBalancer, Membership, SERVING, owning_cluster, power_on_tag};
 
 /// The droplets, load balancers and snapshots of an account.
 #[derive(Debug, Clone, Default)]
@@ -80,11 +80,13 @@ impl Configured {
     }
 }
 
-/// Returns true if a load balancer has this droplet, even if that is off.
+/// Returns true if a load balancer has this droplet, even if that is off or was taken out of its cluster's own one.
 pub fn is_member(balancer: &LoadBalancer, droplet: &Droplet) -> bool {
     match &balancer.membership {
         Membership::ById => balancer.has(droplet.id),
-        Membership::ByTag(tag) => droplet.has_tag(tag),
+        Membership::ByTag(tag) => {
+            droplet.has_tag(tag) || tag.strip_prefix(SERVING).is_some_and(|cluster| droplet.has_tag(cluster))
+        }
     }
 }
 

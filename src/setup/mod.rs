@@ -12,6 +12,7 @@ mod steps;
 
 pub use builder::{Builder, Cluster, SetupError};
 pub use inventory::{Configured, Inventory};
+pub(crate) use names::unused as unused_name;
 pub use proposal::{Candidate, Proposal, ProposalError, Wanted, Wishes, propose};
 pub use snapshot::SNAPSHOT_TIME;
 pub use steps::SetupStep;

@@ -5,7 +5,7 @@ use super::inventory::{Configured, Inventory, is_manual, is_member};
 use super::names::{clone_prefix, resource_name, stem, unused};
 use crate::cloud::NewLoadBalancer;
 use crate::cluster::{
-    Droplet, Image, LoadBalancer, Membership, check_prefix, is_reserved_tag, ownership_tag, short_list,
+    Droplet, Image, LoadBalancer, Membership, SERVING, check_prefix, is_reserved_tag, ownership_tag, short_list,
 };
 use crate::suggest::did_you_mean;
 
@@ -129,10 +129,10 @@ pub fn propose(inventory: &Inventory, wishes: &Wishes, configured: &Configured) 
     let is_other = |droplet: &&Droplet| droplet.id != base.id && !inventory.is_in_pool(droplet);
     let others: Vec<Droplet> = members.into_iter().filter(is_other).cloned().collect();
     let selected_by = balancer.and_then(|balancer| match &balancer.membership {
-        Membership::ByTag(tag) => Some(tag),
+        Membership::ByTag(tag) => Some(tag.strip_prefix(SERVING).unwrap_or(tag)),
         Membership::ById => None,
     });
-    let tag = wishes.tag.as_ref().or(selected_by).cloned();
+    let tag = wishes.tag.as_deref().or(selected_by).map(str::to_owned);
     let tag = tag.unwrap_or_else(|| choose_tag(inventory, configured, base, &others));
     let snapshot_named = |name: &str| {
         let mut all = inventory.snapshots.iter();
@@ -287,7 +287,8 @@ fn new_balancer(inventory: &Inventory, wishes: &Wishes, base: &Droplet, tag: &st
         name: name.unwrap_or_else(|| unused(&resource_name(tag, "lb"), is_taken)),
         region: base.region.clone(),
         vpc: base.vpc.clone(),
-        tag: tag.to_owned(),
+        // With a tag of its own, a droplet can leave it and keep the tag that firewalls and databases trust.
+        tag: format!("{SERVING}{tag}"),
         port: wishes.port.unwrap_or(80),
         health_path: wishes.health_path.clone().unwrap_or_else(|| "/".to_owned()),
     }

@@ -21,16 +21,36 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
 impl<C: Cloud> Builder<'_, C> {
     /// Takes a snapshot of a droplet, or waits for the one that is being taken.
     pub async fn take_snapshot(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
-        let started_at = self.cloud.clock().now();
+        self.snapshot(droplet, name, true).await
+    }
+
+    /// Takes a snapshot of a droplet as it is now, after any that is being taken.
+    pub(crate) async fn take_new_snapshot(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
+        self.snapshot(droplet, name, false).await
+    }
+
+    async fn snapshot(&self, droplet: &Droplet, name: &str, may_reuse: bool) -> Result<Image, SetupError> {
+        let mut earlier = None;
+        let mut started_at = self.cloud.clock().now();
         let mut delays = Delays::default();
         let (action, name) = loop {
             let before = self.snapshot_actions(droplet.id).await?;
             if let Some(running) = before.iter().find(|action| action.status == ActionStatus::InProgress) {
-                // It can have any name.
-                break (running.id, None);
+                if may_reuse {
+                    // It can have any name.
+                    break (running.id, None);
+                }
+                self.say(&format!("Waiting for another snapshot of {} to finish", droplet.name));
+                match self.wait_for_snapshot(droplet.id, running.id).await {
+                    Ok(()) | Err(SetupError::SnapshotFailed) => delays.wait().await,
+                    Err(error) => return Err(error),
+                }
+                started_at = self.cloud.clock().now();
+                continue;
             }
             // The snapshot of an interrupted run may have been finished while the user confirmed this one.
-            if let Some(image) = self.newest_snapshot(droplet.id, Some(name)).await? {
+            earlier = self.newest_snapshot(droplet.id, Some(name)).await?;
+            if let Some(image) = earlier.take_if(|_| may_reuse) {
                 return Ok(image);
             }
             match self.cloud.take_snapshot(droplet.id, name).await {
@@ -53,7 +73,9 @@ impl<C: Cloud> Builder<'_, C> {
         let mut delays = Delays::default();
         loop {
             // The list may be a little late and show only older snapshots.
-            if let Some(image) = self.newest_snapshot(droplet.id, name).await? {
+            if let Some(image) = self.newest_snapshot(droplet.id, name).await?
+                && earlier.as_ref().is_none_or(|earlier| earlier.id != image.id)
+            {
                 return Ok(image);
             }
             delays.wait().await;

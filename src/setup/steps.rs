@@ -3,7 +3,7 @@
 use super::inventory::is_member;
 use super::proposal::{Proposal, Wanted};
 use crate::cloud::{ApiRequest, NewLoadBalancer};
-use crate::cluster::{Droplet, LoadBalancer, Membership};
+use crate::cluster::{Droplet, LoadBalancer, Membership, RETIRED_TAG};
 
 /// The price of a regional load balancer with one node, in dollars per month. The API does not report it.
 const BALANCER_MONTHLY: f64 = 12.0;
@@ -18,7 +18,7 @@ pub enum SetupStep<'a> {
     Tag {
         /// The base droplet.
         droplet: &'a Droplet,
-        /// The cluster's tag.
+        /// The tag of the cluster, or of its new load balancer.
         tag: &'a str,
     },
     /// Create a load balancer.
@@ -44,7 +44,7 @@ pub enum SetupStep<'a> {
 impl Proposal {
     /// Returns true if the base droplet must be added to the load balancer. This is unnecessary if that selects the cluster's tag.
     pub(super) fn must_attach_to(&self, balancer: &LoadBalancer) -> bool {
-        !is_member(balancer, &self.base) && !balancer.selects(&self.tag)
+        !is_member(balancer, &self.base) && !balancer.selects(&self.tag) && !self.base.has_tag(RETIRED_TAG)
     }
 
     /// Returns what has to be done, the longest step last.
@@ -56,7 +56,10 @@ impl Proposal {
             steps.push(SetupStep::Tag { droplet: base, tag: &self.tag });
         }
         match &self.load_balancer {
-            Wanted::Missing(new) => steps.push(SetupStep::CreateLoadBalancer(new)),
+            Wanted::Missing(new) => {
+                steps.extend((!base.has_tag(&new.tag)).then_some(SetupStep::Tag { droplet: base, tag: &new.tag }));
+                steps.push(SetupStep::CreateLoadBalancer(new));
+            }
             Wanted::Found(balancer) if self.must_attach_to(balancer) => {
                 steps.push(SetupStep::Attach { droplet: base, balancer });
             }

@@ -56,7 +56,7 @@ impl SimulatedCloud {
         if self.is_second_release {
             droplet.tags.retain(|tag| !tag.starts_with("dropscale-"));
             for tag in &mut droplet.tags {
-                for new in ["dropscale:releasing:", "dropscale:limits:"] {
+                for new in ["dropscale:releasing:", "dropscale:deploying:", "dropscale:limits:"] {
                     *tag = tag.replace(new, "dropscale:unknown:");
                 }
             }
@@ -308,7 +308,8 @@ impl Cloud for SimulatedCloud {
                 name: name.to_owned(),
                 droplets: u64::try_from(droplets).unwrap_or(u64::MAX),
             };
-            Ok(world.tags().into_iter().map(summary).collect())
+            let is_known = |(name, _): &(&str, usize)| !self.is_second_release || !name.starts_with("dropscale-");
+            Ok(world.tags().into_iter().filter(is_known).map(summary).collect())
         })
         .await
     }

@@ -194,6 +194,9 @@ pub struct VersionConfig {
     /// What is wrong with it.
     #[serde(default)]
     pub flaw: Flaw,
+    /// Whether it was taken from another droplet than the base, as Packer does.
+    #[serde(default)]
+    pub built_elsewhere: bool,
 }
 
 /// The load balancer.

@@ -16,14 +16,15 @@ use super::demo::Demo;
 use super::frame::{self, Toast};
 use super::mouse::Pointer;
 use super::overlays::{
-    Confirm, Help, LimitsDialog, Question, choose_copy, choose_export, confirm, edit_request, palette,
+    Confirm, Help, LimitsDialog, Question, SnapshotList, choose_copy, choose_export, confirm, edit_request, palette,
+    take_back,
 };
 use super::pages::{self, Dashboard, LogsPage};
 use super::view::{Context, Effect, Hint, LogScope, Settings, Target, Targets, Task, View};
 use crate::cluster::{DropletId, Role, format_duration};
 use crate::keymap::{KeyAction, KeyContext};
 use crate::logs::LogBatch;
-use crate::scaling::{Change, Deployment, Level, OperationKind};
+use crate::scaling::{Level, OperationKind};
 use crate::text::clean;
 use crate::worker::{AppState, ClusterState, Command, EventKind};
 
@@ -311,10 +312,10 @@ impl App {
             KeyAction::ToggleAuto if context.cluster.auto => vec![Command::Auto { cluster, on: false }.into()],
             KeyAction::ToggleAuto => vec![Effect::Show(Box::new(Confirm::new(Question::Auto)))],
             KeyAction::Limits => vec![Effect::Show(Box::new(LimitsDialog::new(&context)))],
-            KeyAction::TakeBack => match context.cluster.observation.as_deref().and_then(Deployment::undo) {
-                Some(undo) => vec![Effect::Show(Box::new(Confirm::new(Question::Change(Change::Deploy(undo)))))],
-                None => vec![Effect::Toast(Level::Info, "There is no release to take back".to_owned())],
-            },
+            KeyAction::TakeBack => take_back(&context),
+            KeyAction::NewRelease => {
+                vec![Command::Refresh { cluster }.into(), Effect::Show(Box::new(SnapshotList::new(&context)))]
+            }
             KeyAction::Back if !page.filter.is_empty() => vec![Effect::SetFilter(String::new())],
             KeyAction::Back => vec![Effect::Close],
             KeyAction::Page(name) if name == page.name => vec![Effect::Close],

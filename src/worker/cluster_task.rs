@@ -316,6 +316,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         self.read_invoice();
         tokio::spawn(self.announce(true));
         let may_change = is_autoscaling && evaluation.policy.mode != ScalingMode::Advise;
+        self.run_queued();
         if self.operation.is_none() && !may_change {
             self.continue_requested(evaluation);
         }
@@ -396,7 +397,18 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
     fn schedule(&mut self) {
         let timing = &self.state.spec.timing;
         let interval = if self.operation.is_some() {
-            timing.step_poll.min(timing.poll).max(MIN_OPERATION_REFRESH_INTERVAL)
+            // An operation on many clones needs the requests itself, and so does a release, whose steps follow each other for an hour.
+            let is_releasing = self.state.observation.as_ref().is_some_and(|seen| seen.releasing.is_some());
+            let clones = if is_releasing {
+                usize::MAX
+            } else {
+                self.state.running().map_or(1, |operation| operation.clones.len())
+            };
+            timing
+                .step_poll
+                .saturating_mul(u32::try_from(clones).unwrap_or(u32::MAX))
+                .min(timing.poll)
+                .max(MIN_OPERATION_REFRESH_INTERVAL)
         } else if self.inbox.is_focused || self.state.auto {
             timing.poll
         } else {

@@ -9,15 +9,13 @@ use super::operation::OperationRunner;
 use super::presence::announce;
 use super::upgrade::{Upgrade, adopt_former_clones};
 use crate::cloud::{Cloud, CloudError};
-use crate::cluster::{ClusterSpec, Metric, Observation, Series};
+use crate::cluster::{ClusterSpec, Metric, Observation, Series, parse_releasing};
 use crate::journal::{Journal, JournalWriter};
 use crate::observe::{MetricSelection, Observer, Samples};
-use crate::policy::{
-    Decision, ForecastMode, Policy, ReleaseStep, ScalingAction, ScalingMode, decide, next_release_step,
-};
+use crate::policy::{Decision, ForecastMode, Policy, ScalingAction, ScalingMode, decide};
 use crate::scaling::{
-    Change, Finding, Nonces, Operation, OperationState, Plan, PlanOptions, Reporter, Selection, delete_tags,
-    expired_tags, findings, has_recent_unused_tags, has_unfinished, other_limits, unused_tags,
+    Change, Finding, Nonces, Operation, OperationState, Reporter, Selection, delete_tags, expired_tags, findings,
+    has_recent_unused_tags, has_unfinished, other_limits, unused_tags,
 };
 
 /// How often the whole account is searched for unused tags.
@@ -51,32 +49,6 @@ impl Evaluation {
         }
     }
 
-    /// Returns the next step of the running release, if it is possible now. Old droplets stay as long as more are needed.
-    #[must_use]
-    pub fn release_step(&self, spec: &ClusterSpec) -> Option<Change> {
-        let Self { observation, policy, .. } = self;
-        let step = next_release_step(observation, spec)?;
-        let plan = |change: Change| {
-            let options = PlanOptions { own: None, force: true };
-            change.plan(observation, spec, policy, options).is_ok()
-        };
-        let is_short = self.decision.wanted == ScalingAction::Up && plan(Change::Up(1));
-        let is_possible = plan(Change::Replace);
-        (is_possible && !(is_short && matches!(step, ReleaseStep::Remove(_)))).then_some(Change::Replace)
-    }
-
-    /// Plans the next step of the running release for the one who requested it: other than autoscaling, that one never adds clones.
-    #[must_use]
-    pub fn plan_requested_release(&self, spec: &ClusterSpec) -> Option<Plan> {
-        let Self { observation, policy, .. } = self;
-        observation.releasing?;
-        if observation.pause().is_some() || observation.backoff(&spec.timing).is_some() {
-            return None;
-        }
-        let change = if has_unfinished(observation) { Change::Recover } else { Change::Replace };
-        change.plan(observation, spec, policy, PlanOptions { own: None, force: true }).ok()
-    }
-
     /// Returns the operation that autoscaling runs now. Unfinished operations come first, but not during a pause or backoff.
     #[must_use]
     pub fn due_operation(&self, spec: &ClusterSpec) -> Option<Operation> {
@@ -84,8 +56,8 @@ impl Evaluation {
         let is_delayed = observation.pause().is_some() || observation.backoff(&spec.timing).is_some();
         let change = match self.change() {
             _ if has_unfinished(observation) => (!is_delayed).then_some(Change::Recover),
-            Some(Change::Up(count)) => Some(Change::Up(count)),
-            change => self.release_step(spec).filter(|_| !is_delayed).or(change),
+            Some(Change::Up(count)) if self.can_scale_up(spec) => Some(Change::Up(count)),
+            change => self.release_step(spec).or(change),
         }?;
         Some(Operation { change, decision: Some(Arc::clone(&self.decision)) })
     }
@@ -95,11 +67,11 @@ type SaveRequests = Arc<dyn Fn(&Series) + Send + Sync>;
 
 /// Controls one cluster.
 pub struct Controller<C> {
-    spec: Arc<ClusterSpec>,
+    pub(super) spec: Arc<ClusterSpec>,
     /// The configured policy.
-    policy: Arc<Policy>,
-    cloud: Arc<C>,
-    observer: Observer<C>,
+    pub(super) policy: Arc<Policy>,
+    pub(super) cloud: Arc<C>,
+    pub(super) observer: Observer<C>,
     nonces: Nonces,
     journal: Journal,
     next_tag_search: Option<Timestamp>,
@@ -184,14 +156,8 @@ impl<C: Cloud> Controller<C> {
     /// Reads the cluster and decides. Changes nothing but the tags of clones that [`Self::with_upgrade`] adopts.
     pub async fn evaluate(&mut self) -> Result<Evaluation, CloudError> {
         let mut observation = Box::pin(self.observer.observe()).await?;
-        self.journal.set_account(observation.account_id.clone());
-        if self.must_upgrade {
-            let upgrade =
-                adopt_former_clones(&*self.cloud, &self.spec, &observation, &self.journal, &self.nonces).await;
-            self.must_upgrade = upgrade == Upgrade::Delayed;
-            if upgrade == (Upgrade::Complete { has_adopted: true }) {
-                observation = Box::pin(self.observer.observe()).await?;
-            }
+        if self.prepare(&observation).await {
+            observation = Box::pin(self.observer.observe()).await?;
         }
         if let Some(save) = &self.save_requests {
             save(&observation.requests);
@@ -207,6 +173,27 @@ impl<C: Cloud> Controller<C> {
         })
     }
 
+    /// Reads what the start of a release is checked against. Like [`Self::evaluate`], but without metrics.
+    pub async fn read_for_release(&mut self) -> Result<Observation, CloudError> {
+        let observation = Box::pin(self.observer.read_for_release()).await?;
+        if self.prepare(&observation).await {
+            Box::pin(self.observer.read_for_release()).await
+        } else {
+            Ok(observation)
+        }
+    }
+
+    /// Gives the journal the account, and adopts former clones. Returns true if that has changed the cluster.
+    async fn prepare(&mut self, observation: &Observation) -> bool {
+        self.journal.set_account(observation.account_id.clone());
+        if !self.must_upgrade {
+            return false;
+        }
+        let upgrade = adopt_former_clones(&*self.cloud, &self.spec, observation, &self.journal, &self.nonces).await;
+        self.must_upgrade = upgrade == Upgrade::Delayed;
+        upgrade == Upgrade::Complete { has_adopted: true }
+    }
+
     /// Deletes expired tags from the base droplet, and once an hour unused tags from the account.
     pub async fn clean_up(&mut self, observation: &Observation) {
         if observation.require_known_tags().is_err() {
@@ -216,6 +203,8 @@ impl<C: Cloud> Controller<C> {
         if self.next_tag_search.is_none_or(|next| observation.at >= next) {
             tags.extend(self.find_unused_tags(observation.at).await);
         }
+        // The base droplet may have lost it a moment ago.
+        tags.retain(|tag| observation.releasing.is_none() || parse_releasing(&self.spec.clone_prefix, tag).is_none());
         if tags.is_empty() {
             return;
         }

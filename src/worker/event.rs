@@ -148,7 +148,7 @@ impl EventKind {
             Self::Finding { level, .. } => *level,
             // Another controller was faster.
             Self::OperationEnded { kind, outcome: Outcome::Refused(_), .. } | Self::OperationRefused { kind, .. }
-                if *kind == OperationKind::RECOVER =>
+                if [OperationKind::RECOVER, OperationKind::REPLACE].contains(kind) =>
             {
                 Level::Info
             }
@@ -231,6 +231,7 @@ impl EventKind {
             Self::Recommendation { decision, is_autoscaling: true } => decision.to_string(),
             Self::Recommendation { decision, .. } => format!("Autoscaling is off. Recommended: {decision}"),
             Self::OperationStarted { kind, reason, .. } => format!("{} started: {reason}", kind.name),
+            Self::OperationEnded { kind, outcome: Outcome::Done(text), .. } if kind.is_of_release() => text.clone(),
             Self::OperationEnded { kind, outcome, .. } => {
                 let result = match outcome {
                     Outcome::Done(_) => "finished",

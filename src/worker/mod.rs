@@ -1,7 +1,7 @@
 //! Watches the configured clusters and scales them. Commands come in through a channel, and the latest [`AppState`] goes
 //! out through another. Nothing here knows how it is displayed.
 //!
-//! [`start`] runs one `cluster_task` per cluster. `controller` reads a cluster and decides, `operation` runs operations,
+//! [`start`] runs one `cluster_task` per cluster. `controller` reads a cluster and decides, `operation` runs operations, `release` drives a release,
 //! `changes` finds what is worth an [`Event`], `detail` fetches more about the droplet that is shown, and
 //! `upgrade` adopts clones of the first release.
 
@@ -15,6 +15,7 @@ mod event;
 mod operation;
 mod outage;
 mod presence;
+mod release;
 mod start;
 mod state;
 mod upgrade;
@@ -24,5 +25,6 @@ pub use controller::{Controller, Evaluation};
 pub use event::{Event, EventKind};
 pub use operation::allows_next;
 pub use outage::{Outage, Retry};
+pub use release::{ReleaseEnd, ReleaseError};
 pub use start::{ClusterSetup, Handle, Setup, start};
 pub use state::{AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, History, Quantity};

@@ -1,16 +1,22 @@
 //! `dropscale deploy`.
 
+use std::time::Duration;
+
+use dropscale::simulator::Flaw;
+use rustix::process::{Pid, Signal, kill_process};
+
 use super::site::{Site, TIMING};
 use crate::simulated_api::{changes, scenario};
 
 #[test]
 fn a_single_droplet_becomes_a_cluster_that_releases_a_version_and_goes_back() {
     let mut account = scenario(0, 0.4);
+    account.snapshot.time = Duration::ZERO;
     (account.cluster.plain, account.cluster.base) = (true, "web-1".to_owned());
     let site = Site::unconfigured(account);
     site.run("init --yes", 0);
-    site.configure(TIMING);
     site.run("up --yes", 0);
+    site.configure(TIMING);
     let mut deploy = site.start("deploy --yes");
     deploy.wait_for("Taking a snapshot of web-1");
     let ended = deploy.end();
@@ -18,6 +24,9 @@ fn a_single_droplet_becomes_a_cluster_that_releases_a_version_and_goes_back() {
     assert!(matches!(&site.versions()[..], [new] if new.starts_with("web-20")), "{:?}", site.versions());
     site.run("deploy --undo --yes", 0).says("web-snapshot is in use again");
     assert_eq!(site.versions(), ["web-snapshot"]);
+    site.run("deploy web-snapshot --retire-base --yes", 0);
+    assert_eq!(site.api.members(), site.api.droplets()[1..]);
+    assert_eq!(site.api.tags("web-1", "web"), ["web"]);
 }
 
 #[test]
@@ -34,7 +43,7 @@ fn the_same_version_again_changes_nothing_and_undo_leads_to_the_one_before() {
 #[test]
 fn only_snapshots_of_earlier_releases_are_named_for_deletion() {
     let site = Site::new(1, "");
-    site.api.world.with(|world| world.add_snapshot("backup", dropscale::simulator::Flaw::None));
+    site.api.world.with(|world| world.add_snapshot("backup", Flaw::None));
     for version in ["a", "b"] {
         let text = site.run(&format!("deploy {version} --yes"), 0).text;
         assert!(!text.contains("snapshot delete"), "{text}");
@@ -44,7 +53,6 @@ fn only_snapshots_of_earlier_releases_are_named_for_deletion() {
 
 #[test]
 fn a_signal_ends_the_command_and_says_how_to_go_on() {
-    use rustix::process::{Pid, Signal, kill_process};
     for signal in [Signal::INT, Signal::TERM] {
         let site = Site::new(1, "");
         let mut deploy = site.start("deploy a --yes");
@@ -52,7 +60,7 @@ fn a_signal_ends_the_command_and_says_how_to_go_on() {
         kill_process(Pid::from_child(&deploy.child), signal).unwrap();
         let ended = deploy.end();
         assert_eq!(ended.code, Some(1), "{}", ended.text);
-        ended.says("`dropscale deploy --undo`").says("continue");
+        ended.says("`dropscale deploy --undo`").says("`dropscale deploy a` has to continue");
         assert!(site.versions().contains(&"snap".to_owned()));
     }
 }
@@ -64,4 +72,81 @@ fn a_size_beyond_the_spending_limit_is_refused_before_anything_is_written() {
         site.run(&format!("deploy{snapshot} --size s-4vcpu-8gb --yes"), 3).says("spending limit of $40/mo");
     }
     assert!(site.api.is_unchanged());
+}
+
+#[test]
+fn the_plan_names_snapshot_size_and_price() {
+    let site = Site::new(1, "");
+    let plan = site.run("deploy --size s-4vcpu-8gb --dry-run -o text", 0);
+    plan.says("(s-4vcpu-8gb)")
+        .says("$48.00/mo each")
+        .says("costs $60.00/mo")
+        .says("`dropscale deploy snap --size s-4vcpu-8gb`");
+    plan.says("upgrade older installations");
+    site.run("limits --max 9 --until 1h --dry-run", 0).says("upgrade older installations");
+    site.run("deploy --size s-1vcpu-1gb --yes", 3).says("needs a disk of 50 GB");
+    site.run("deploy Snap --yes", 2).says("did you mean \"snap\"?");
+    site.api.world.with(|world| world.add_built_image("built", Flaw::None));
+    let (_, shown) = crate::cli_cloud::in_terminal(&site.api.url, &["deploy", "built"], "y\nn\n");
+    assert!(shown.contains("take its place? [y/N]") && shown.contains("One more clone ($12.00/mo)"), "{shown}");
+    assert!(site.api.is_unchanged());
+}
+
+#[test]
+fn a_snapshot_that_is_being_taken_is_waited_for_and_not_released() {
+    let mut account = scenario(0, 0.4);
+    account.snapshot.time = Duration::from_secs(4);
+    let site = Site::of(account, "");
+    let base = site.api.id("base");
+    site.api.world.with(|world| world.take_snapshot(base, "backup").unwrap());
+    site.run("deploy --yes", 0);
+    assert!(site.versions()[0].starts_with("web-20"), "{:?}", site.versions());
+}
+
+#[test]
+fn the_scope_for_snapshots_is_named() {
+    let listed = include_str!("../../README.md").split("```text").nth(1).unwrap().split("```").next().unwrap();
+    assert!(listed.contains("image:create"));
+    let mut account = scenario(1, 0.4);
+    account.account.scopes = Some(listed.replace("image:create", "").split_whitespace().map(str::to_owned).collect());
+    let site = Site::of(account, "");
+    site.start("doctor").end().says("lacks the scope image:create");
+    assert!(!site.run("deploy --yes", 4).says("image:create").text.contains("init"));
+}
+
+#[test]
+fn every_machine_sees_a_rejection_and_what_the_base_droplet_serves() {
+    let site = Site::new(1, "");
+    site.api.world.with(|world| world.add_snapshot("bad", Flaw::Errors));
+    let ended = site.run("deploy bad --yes", 1);
+    let progress = &ended.says("The base droplet base still serves bad").document["progress"];
+    assert_eq!(progress["verdict"]["result"], "fails");
+    assert_eq!((&progress["versions"][0]["snapshot"], &progress["versions"][0]["serving"]), (&"bad".into(), &1.into()));
+    std::fs::remove_dir_all(site.home.path().join(".local")).unwrap();
+    assert_eq!(site.run("status", 0).document["release"], *progress);
+    site.run("status -o text", 0).says("Serving: bad on 1 droplet (base), snap on 1 droplet (web001)");
+    site.run("history -o text", 0).says("bad: fails").says("server errors");
+}
+
+#[test]
+fn what_terraform_undoes_is_reported_and_put_back() {
+    let site = Site::new(1, "");
+    for line in ["deploy a --yes", "scale 4 --yes", "detach web003 --yes", "pause 1h"] {
+        site.run(line, 0);
+    }
+    let (base, tags) = (site.api.id("base"), site.api.tags("base", "dropscale"));
+    for tag in &tags {
+        site.api.world.with(|world| world.untag_droplet(tag, base).unwrap());
+    }
+    for id in ["web001", "web002"].map(|name| site.api.id(name)) {
+        site.api.world.with(|world| world.detach_by_hand(id));
+    }
+    site.run("status -o text", 0).says("error: 2 droplets").says("`dropscale attach --all`").says("lost a pause");
+    assert!(!site.run("doctor --fix --yes", 1).text.contains("Replace them"));
+    assert_eq!(site.api.tags("base", "dropscale-release").len(), 1);
+    for line in ["attach --all --yes", "attach --all --yes", "resume"] {
+        site.run(line, 0);
+    }
+    assert_eq!(site.api.members(), ["base", "web002", "web001"]);
+    assert!(!site.run("status", 0).text.contains("lost"));
 }

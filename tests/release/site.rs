@@ -42,7 +42,13 @@ pub struct Ended {
 impl Site {
     /// A base droplet and clones for $12 each, and the snapshots `a` and `b`.
     pub fn new(clones: u32, settings: &str) -> Self {
-        let site = Self::unconfigured(scenario(clones, 0.4));
+        let mut account = scenario(clones, 0.4);
+        account.snapshot.time = Duration::ZERO;
+        Self::of(account, settings)
+    }
+
+    pub fn of(scenario: Scenario, settings: &str) -> Self {
+        let site = Self::unconfigured(scenario);
         site.configure(&format!("{NAMES}{settings}{TIMING}"));
         for name in ["a", "b"] {
             site.api.world.with(|world| world.add_snapshot(name, Flaw::None));
@@ -51,7 +57,7 @@ impl Site {
     }
 
     pub fn unconfigured(mut scenario: Scenario) -> Self {
-        (scenario.snapshot.time, scenario.load_balancer.starts_in) = (Duration::ZERO, Duration::ZERO);
+        scenario.load_balancer.starts_in = Duration::ZERO;
         Self { api: Api::of(&scenario), home: tempfile::tempdir().unwrap() }
     }
 

@@ -82,7 +82,7 @@ async fn a_clone_that_a_person_protected_stays_protected() {
 #[tokio::test(start_paused = true)]
 async fn the_base_droplet_can_be_taken_out_unless_that_would_hide_it() {
     for (balancer, expected) in
-        BALANCERS.into_iter().zip(["no longer gets", "Let it select another tag", "no longer gets"])
+        BALANCERS.into_iter().zip(["no longer gets", "To switch without downtime", "no longer gets"])
     {
         let bench = bench(balancer);
         sleep(Duration::from_secs(60)).await;

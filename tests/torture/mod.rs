@@ -35,6 +35,7 @@ fn nothing_is_lost_whatever_the_seed() {
     });
     println!("{sum:#?}");
     assert!(sum.faults > 0 && sum.deaths > 0 && sum.by_hand > 0 && sum.deleted > 0, "{sum:?}");
+    assert!(sum.released > 0 && sum.freed > 0, "{sum:?}");
 }
 
 #[test]

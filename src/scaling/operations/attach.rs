@@ -3,10 +3,11 @@
 
 use crate::cloud::{ApiRequest, Cloud};
 use crate::cluster::{
-    DETACHED_TAG, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member, Membership, Observation, PROTECT_TAG,
+    ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member, Membership, Observation,
+    PROTECT_TAG, RETIRED_TAG, plural, short_list,
 };
 use crate::policy::{NotChanged, Refusal, ScalingAction};
-use crate::scaling::plan::PlanContext;
+use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::scaling::result::{Achievement, Done, DropletResult, Stop};
 use crate::scaling::run::Run;
 use crate::scaling::work::DropletWork;
@@ -20,7 +21,7 @@ impl OperationKind {
         activity: "Putting a droplet behind the load balancer",
         title: "Put behind the load balancer",
         button: "put back",
-        questions: ["Put it back?"; 2],
+        questions: ["Put it back?", "Put them back?"],
         direction: ScalingAction::Up,
         is_scaling: false,
         phases: &[Phase::Lock, Phase::Attach, Phase::Cleanup, Phase::Health],
@@ -28,7 +29,7 @@ impl OperationKind {
     };
 }
 
-const ATTACHED: Achievement = Achievement::new(["gets requests again"; 2]);
+const ATTACHED: Achievement = Achievement::new(["gets requests again", "get requests again"]);
 
 /// Plans to put this droplet back.
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
@@ -49,12 +50,36 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     }
     context.check_unlocked()?;
     let text = format!("Put {} (id {id}) behind {}.", droplet.name, balancer.name);
+    Ok(context.plan_one(Change::Attach(id), member, text, requests(droplet, balancer, spec)))
+}
+
+/// Plans to put all clones back that something else than a person has taken out.
+pub fn plan_all(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
+    let PlanContext { observation, spec, .. } = *context;
+    let balancer = observation.require_load_balancer(spec)?;
+    let clones: Vec<&Member> = observation.stray_clones(spec).collect();
+    let first = plan(clones.first().ok_or(Refusal::NothingToAttach)?.droplet.id, context)?;
+    let names = |clones: &[&Member]| short_list(clones, |clone| clone.droplet.name.clone());
+    let outdated: Vec<&Member> = clones.iter().copied().filter(|clone| observation.is_outdated(clone, spec)).collect();
+    let warning = (!outdated.is_empty()).then(|| format!("{} will not serve the version in use", names(&outdated)));
+    Ok(Plan {
+        change: Change::AttachAll,
+        text: format!("Put {} ({}) behind {}.", plural(clones.len(), "clone"), names(&clones), balancer.name),
+        warnings: warning.into_iter().collect(),
+        requests: with_lock(clones.iter().flat_map(|clone| requests(&clone.droplet, balancer, spec))),
+        droplets: PlannedDroplets::Existing { clones: clones.into_iter().map(PlannedDroplet::new).collect() },
+        ..first
+    })
+}
+
+fn requests(droplet: &Droplet, balancer: &LoadBalancer, spec: &ClusterSpec) -> Vec<ApiRequest> {
+    let id = droplet.id;
     let mut requests = Vec::new();
     if !droplet.has_tag(&spec.tag) {
         requests.push(ApiRequest::tag_droplet(&spec.tag, id));
     }
     match &balancer.membership {
-        Membership::ById if !is_listed => requests.push(ApiRequest::attach(&balancer.id, &[id])),
+        Membership::ById if !balancer.has(id) => requests.push(ApiRequest::attach(&balancer.id, &[id])),
         Membership::ByTag(tag) if !droplet.has_tag(tag) && *tag != spec.tag => {
             requests.extend(ApiRequest::add_tag(tag, id));
         }
@@ -63,7 +88,8 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     if droplet.has_tag(DETACHED_TAG) {
         requests.extend([PROTECT_TAG, DETACHED_TAG].map(|tag| ApiRequest::untag_droplet(tag, id)));
     }
-    Ok(context.plan_one(Change::Attach(id), member, text, requests))
+    requests.extend(droplet.has_tag(RETIRED_TAG).then(|| ApiRequest::untag_droplet(RETIRED_TAG, id)));
+    requests
 }
 
 /// Returns the command that puts a droplet behind the load balancer.
@@ -75,14 +101,22 @@ pub fn command(balancer: &LoadBalancer, id: DropletId) -> String {
 }
 
 impl<C: Cloud> Run<C> {
-    /// Puts the planned droplet back.
+    /// Puts the planned droplets back.
     pub async fn attach(&self) -> Result<Vec<DropletResult>, Stop> {
-        self.work_on_one(async |work, observation, member| work.put_back(observation, member).await).await
+        let (observation, planned) = self.start().lock_cluster().await?;
+        let observation = &*observation;
+        let members: Vec<&Member> = planned.existing().iter().filter_map(|m| observation.member(m.droplet)).collect();
+        let work = self.work_on(members.iter().map(|member| (Some(member.droplet.id), member.droplet.name.clone())));
+        let all = work
+            .into_iter()
+            .zip(members)
+            .map(|(work, member)| async move { work.end(work.put_back(observation, member).await) });
+        Ok(futures::future::join_all(all).await)
     }
 }
 
 impl<C: Cloud> DropletWork<'_, C> {
-    async fn put_back(&self, observation: &Observation, member: &Member) -> DropletResult {
+    pub async fn put_back(&self, observation: &Observation, member: &Member) -> DropletResult {
         let (droplet, spec) = (&member.droplet, &self.run.spec);
         let balancer = observation.require_load_balancer(spec).map_err(Refusal::from)?;
         self.enter(Phase::Attach);
@@ -93,6 +127,9 @@ impl<C: Cloud> DropletWork<'_, C> {
         self.enter(Phase::Cleanup);
         if droplet.has_tag(DETACHED_TAG) {
             self.unprotect(droplet.id).await?;
+        }
+        if droplet.has_tag(RETIRED_TAG) {
+            self.change(|| self.run.cloud.untag_droplet(RETIRED_TAG, droplet.id)).await?;
         }
         self.enter(Phase::Health);
         let remark = self.wait_for_health(balancer, droplet, observation).await?;

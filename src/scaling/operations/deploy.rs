@@ -1,26 +1,23 @@
 //! Starts a release, or takes it back: writes the release to the base droplet. `replace` does the rest, step by step.
 
-use std::fmt::Write;
-
 use crate::cloud::{ApiRequest, Cloud};
 use crate::cluster::{
-    Image, Member, Observation, Release, ReleaseState, Version, format_duration, plural, releasing_tag, short_list,
+    Member, Release, ReleaseKind, ReleaseRecord, Role, deploying_tag, format_duration, plural, short_list,
 };
-use crate::policy::{
-    NotReleased, Refusal, ReleaseStep, ScalingAction, is_replaceable, next_release_step, release_batches,
-    release_step_duration,
+use crate::policy::{NotReleased, Refusal, ScalingAction};
+use crate::release::{
+    Deployment, ReleaseStart, Rollout, deploy_command, is_replaceable, release_batches, release_step_duration,
 };
-use crate::scaling::plan::{PlanContext, format_price};
-use crate::scaling::result::{Achievement, Done, DropletResult, Stop};
+use crate::scaling::plan::{PlanContext, UPGRADE_OTHERS, format_price};
+use crate::scaling::result::{Done, DropletResult, Stop};
 use crate::scaling::run::Run;
-use crate::scaling::work::DropletWork;
-use crate::scaling::{Change, OperationKind, Phase, Plan};
+use crate::scaling::{Change, OperationKind, Phase, Plan, host_name};
 
 impl OperationKind {
     /// Starts a release, or takes it back.
     pub const DEPLOY: &'static Self = &Self {
         key: "deploy",
-        name: "Start of the release",
+        name: "Release",
         activity: "Starting a release",
         title: "Replace all clones",
         button: "start",
@@ -32,168 +29,159 @@ impl OperationKind {
     };
 }
 
-const STARTED: Achievement = Achievement::new(["is next"; 2]);
-
-/// A release that a person starts.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Deployment {
-    /// The release to write.
-    pub release: Release,
-    /// The name of the snapshot that will be in use if all goes well.
-    pub snapshot: String,
-    /// Whether the snapshot was taken from the base droplet.
-    pub is_from_base: bool,
-}
-
-impl Deployment {
-    /// Tries a snapshot, and replaces all clones if it works.
-    #[must_use]
-    pub fn start(image: &Image, size: &str, has_extra: bool, in_use: Version, observation: &Observation) -> Self {
-        let number = observation.release.as_ref().map_or(0, |release| release.number) + 1;
-        let other = Version { image: image.id, size: size.to_owned() };
-        Self {
-            release: Release { number, state: ReleaseState::Trial, in_use, other, has_extra },
-            snapshot: image.name.clone(),
-            is_from_base: image.droplet.is_some() && image.droplet == observation.base,
-        }
-    }
-
-    /// Goes back to the version before this release. `None` if that has happened already.
-    #[must_use]
-    pub fn undo(observation: &Observation) -> Option<Self> {
-        let current = observation.release.as_ref().filter(|release| release.state != ReleaseState::Rejected)?;
-        let release = current.rejected();
-        let snapshot = observation.image_name(release.in_use.image);
-        Some(Self { release, snapshot, is_from_base: false })
-    }
-}
-
-/// Plans to write this release.
+/// Plans to write this release. A lock does not prevent that: the start waits for it.
 pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
-    let release = &deployment.release;
     let PlanContext { observation, spec, policy, .. } = *context;
-    let base = observation.require_base(spec)?;
-    observation.require_load_balancer(spec)?;
-    context.check_unlocked()?;
-    let known = observation.release.as_ref().map_or(0, |release| release.number);
-    let refuse = |why| Err(Refusal::NotReleased(why));
-    if known >= release.number {
-        return refuse(NotReleased::Changed);
-    }
-    // One that was interrupted before it began, or has only its end left, is replaced.
-    let is_running = next_release_step(observation, spec).is_some_and(|step| step != ReleaseStep::Finish);
-    if is_running && release.state == ReleaseState::Trial {
-        return refuse(NotReleased::Running);
-    }
-    let room = policy.max + usize::from(release.has_extra);
-    if observation.count() >= room && release.state == ReleaseState::Trial {
-        return Err(Refusal::AtMaximum { max: policy.max, off: observation.count_off() });
-    }
+    let (base, change) = (observation.require_base(spec)?, Change::Deploy(deployment.clone()));
+    let after = match deployment.check(observation, spec, policy)? {
+        ReleaseStart::Write(after) => after,
+        ReleaseStart::Unneeded => return Err(NotReleased::InUse { version: deployment.snapshot.clone() }.into()),
+        ReleaseStart::Running => return Ok(context.plan_one(change, base, CONTINUE.to_owned(), Vec::new())),
+    };
+    let rollout = Rollout::running(&after, spec, policy).ok_or(NotReleased::NotRunning)?;
     let prefix = &spec.clone_prefix;
-    let old = release_tags(base, prefix);
-    let requests = ApiRequest::add_tag(&releasing_tag(prefix, release.number, observation.at), base.droplet.id)
-        .into_iter()
-        .chain(ApiRequest::add_tag(&release.tag(prefix), base.droplet.id))
-        .chain(old.iter().map(|tag| ApiRequest::delete_tag(tag)));
-    let text = describe(deployment, context);
-    let mut plan = context.plan_one(Change::Deploy(deployment.clone()), base, text, requests.collect());
-    plan.warnings = warnings(deployment, context);
-    Ok(plan)
+    let tags = [deploying_tag(prefix, rollout.record.id, after.at), "<record>".to_owned(), rollout.release.tag(prefix)];
+    let old = base.droplet.tags.iter().filter(|tag| Release::parse(prefix, tag).is_some());
+    let requests = tags.iter().flat_map(|tag| ApiRequest::add_tag(tag, base.droplet.id));
+    let requests = requests.chain(old.map(|tag| ApiRequest::delete_tag(tag))).collect();
+    if rollout.is_continued_from(observation) {
+        return Ok(context.plan_one(change, base, CONTINUE.to_owned(), requests));
+    }
+    let text = format!("{}{}\n{}", describe_goal(&rollout), describe_base(&rollout, base), describe_effort(&rollout));
+    Ok(Plan { warnings: warnings(deployment, &rollout), ..context.plan_one(change, base, text, requests) })
 }
 
-/// The tags of all releases on the base droplet.
-fn release_tags(base: &Member, prefix: &str) -> Vec<String> {
-    base.droplet.tags.iter().filter(|tag| Release::parse(prefix, tag).is_some()).cloned().collect()
-}
+const CONTINUE: &str = "Continue the running release.";
 
-/// Returns the clones that a release replaces.
-fn replaced<'a>(release: &Release, context: &PlanContext<'a>) -> Vec<&'a Member> {
-    let (observation, spec) = (context.observation, context.spec);
-    let is_old = |member: &&Member| match release.state {
-        ReleaseState::Trial => release.other.is_of(&member.droplet, spec) == Some(false),
-        _ => release.other.is_of(&member.droplet, spec) == Some(true),
+fn describe_goal(rollout: &Rollout<'_>) -> String {
+    let (target, count) = (rollout.target(), rollout.outdated().len());
+    let version = format!("snapshot {} ({})", rollout.observation.image_name(target.image), target.size);
+    let has_room = rollout.observation.count() < rollout.policy.max;
+    let replaced = match count {
+        0 if rollout.is_trial() && has_room => "it stays".to_owned(),
+        0 if rollout.needs_lasting_clone() => "1 clone is added".to_owned(),
+        0 => "no clone has to be replaced".to_owned(),
+        1 => "1 clone is replaced".to_owned(),
+        _ => format!("{count} clones are replaced"),
     };
-    observation.members.iter().filter(|member| is_replaceable(member, spec)).filter(is_old).collect()
-}
-
-fn describe(Deployment { release, snapshot, .. }: &Deployment, context: &PlanContext<'_>) -> String {
-    let PlanContext { observation, spec, .. } = *context;
-    let old = replaced(release, context);
-    let clones = plural(old.len(), "clone");
-    let mut text = match release.state {
-        ReleaseState::Trial => {
-            let size = &release.other.size;
-            format!(
-                "Release snapshot {snapshot} ({size}) to cluster {}. One new droplet is tried first. If it works, {clones} are \
-                 replaced. Otherwise it is removed again.\n",
-                spec.name
-            )
+    match rollout.record.kind {
+        ReleaseKind::Release => format!(
+            "Release {version} to cluster {}. One new droplet is tried first. If it works, {replaced}. Otherwise it is removed again.",
+            rollout.spec.name
+        ),
+        ReleaseKind::Cancel => {
+            format!("Take the release back: its new droplet is removed, and {version} stays in use.")
         }
-        _ => format!("Take the release back: {clones} are replaced, and snapshot {snapshot} is in use again.\n"),
-    };
-    let batches = release_batches(old.len());
-    let steps = u32::try_from(batches.len()).unwrap_or(u32::MAX);
-    let _ = write!(
-        text,
-        "This takes about {}, with up to {} more at a time ({} each). Meanwhile both versions get requests. {}",
-        format_duration(release_step_duration(&spec.timing).saturating_mul(steps)),
-        plural(batches.into_iter().max().unwrap_or(1), "droplet"),
-        format_price(observation.clone_price(spec)),
-        match observation.scaled_by() {
-            Some(scaler) => format!("Autoscaling on {} continues if dropscale stops here.", scaler.host),
-            None => {
-                "Nothing scales this cluster automatically, so if dropscale stops here, `dropscale deploy` has to continue."
-                    .to_owned()
-            }
-        },
-    );
-    text
+        ReleaseKind::Undo => format!("Take the release back: {replaced}, and {version} is in use again."),
+        ReleaseKind::Repair => format!("Keep {version} in use: {replaced}."),
+    }
 }
 
-fn warnings(deployment: &Deployment, context: &PlanContext<'_>) -> Vec<String> {
-    let (release, PlanContext { observation, spec, .. }) = (&deployment.release, *context);
+fn describe_base(rollout: &Rollout<'_>, base: &Member) -> String {
+    let (name, price) = (&base.droplet.name, format_price(rollout.price()));
+    let retired =
+        format!("takes the place of {name}, which leaves the load balancer, keeps running and is still billed.");
+    if rollout.must_retire_base() {
+        format!(" One more clone ({price}) {retired}")
+    } else if rollout.record.returns_base {
+        format!(" If it works, {name} returns to the load balancer.")
+    } else if rollout.record.retires_base && rollout.is_trial() && base.is_in_rotation() {
+        let old = rollout.observation.size(&rollout.release.in_use.size).and_then(|size| size.price);
+        format!(" If it fails, one more clone ({}) {retired}", format_price(old))
+    } else {
+        String::new()
+    }
+}
+
+fn describe_effort(rollout: &Rollout<'_>) -> String {
+    let count = rollout.outdated().len() + usize::from(rollout.needs_lasting_clone());
+    let continuation = rollout.continuation();
+    if count == 0 && !rollout.is_trial() {
+        return format!("If dropscale stops here, {continuation}.");
+    }
+    let room = rollout.room(false).unwrap_or(1);
+    let batches = release_batches(count);
+    let steps: usize = batches.iter().map(|batch| batch.div_ceil(room)).sum();
+    let time = release_step_duration(&rollout.spec.timing).saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX));
+    let total = rollout.monthly_costs().map(|(_, total)| format!(" Afterwards the cluster costs ${total:.2}/mo."));
+    format!(
+        "This takes about {}, with up to {} more at a time ({} each). Meanwhile both versions get requests.{} If dropscale stops here, \
+         {continuation}.",
+        format_duration(time),
+        plural(batches.into_iter().max().unwrap_or(1).min(room), "droplet"),
+        format_price(rollout.price()),
+        total.unwrap_or_default(),
+    )
+}
+
+fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
+    let Rollout { observation, spec, release, .. } = *rollout;
     let mut warnings = Vec::new();
-    let is_old = |member: &&Member| release.other.is_of(&member.droplet, spec) == Some(false);
-    let stays = |member: &&Member| observation.base != Some(member.droplet.id) && !is_replaceable(member, spec);
-    let staying: Vec<&Member> = observation.members.iter().filter(stays).filter(is_old).collect();
-    if !staying.is_empty() && release.state == ReleaseState::Trial {
+    if deployment.is_fresh && observation.is_resized() {
+        let (name, command) =
+            (observation.image_name(release.in_use.image), deploy_command(release.in_use.image, observation));
+        warnings.push(format!(
+            "this replaces {name}, too. To change only the size, run `{command} --size {}`",
+            release.other.size
+        ));
+    }
+    let stays =
+        |member: &&Member| member.role != Role::Base && !is_replaceable(member, spec) && !member.is_unfinished();
+    let staying: Vec<&Member> = observation.members.iter().filter(stays).filter(|m| rollout.is_outdated(m)).collect();
+    if !staying.is_empty() {
         let names = short_list(&staying, |member| member.droplet.name.clone());
         warnings.push(format!("{names} will not be replaced: protected, off, detached, or not created by dropscale"));
     }
-    let base = observation.base_member().filter(|base| base.is_in_rotation() && !deployment.is_from_base);
-    if let Some(name) = base.map(|base| &base.droplet.name) {
+    if let Some(base) = rollout.other_base().filter(|_| !rollout.record.retires_base) {
+        let name = &base.droplet.name;
         warnings.push(format!(
-            "the base droplet {name} is never replaced. If it runs another version, take it out of the load balancer with \
-             `dropscale detach {name}`"
+            "the base droplet {name} goes on serving another version. With --retire-base, a clone takes its place"
         ));
     }
+    warnings.extend(
+        observation
+            .pause()
+            .map(|remaining| format!("{}, and the release waits for that", Refusal::Paused { remaining })),
+    );
+    warnings.extend(observation.lock().map(|_| "this starts when the running operation has finished".to_owned()));
+    warnings.push(format!("{UPGRADE_OTHERS} stop scaling during a release, and may create the old version after it"));
     warnings
 }
 
 impl<C: Cloud> Run<C> {
     /// Writes the release.
-    pub async fn deploy(&self, Deployment { release, snapshot, .. }: &Deployment) -> Result<Vec<DropletResult>, Stop> {
+    pub async fn deploy(&self, deployment: &Deployment) -> Result<Vec<DropletResult>, Stop> {
         self.work_on_one(async |work, observation, base| {
+            // The plan allows a lock, which can also be on the base droplet of another configuration.
+            PlanContext { observation, spec: &self.spec, policy: &self.policy, options: self.plan_options() }
+                .check_unlocked()?;
             work.enter(Phase::Mark);
+            let continued = || Done::sentence("Release continued".to_owned());
+            let policy = self.policy.in_force(observation);
+            let ReleaseStart::Write(after) = deployment.check(observation, &self.spec, &policy)? else {
+                return Ok(continued());
+            };
+            let rollout =
+                Rollout::running(&after, &self.spec, &policy).ok_or(Refusal::from(NotReleased::NotRunning))?;
+            let is_new = !rollout.is_continued_from(observation);
+            let host = if is_new { host_name() } else { rollout.record.host.clone() };
+            let record = ReleaseRecord { host, ..rollout.record.clone() };
             // Earlier versions of dropscale must stop before they see clones of another version.
-            work.tag(&releasing_tag(&self.spec.clone_prefix, release.number, observation.at), base.droplet.id).await?;
-            work.write_release(release, observation).await?;
-            Ok(Done::new(snapshot, STARTED))
+            work.tag(&deploying_tag(&self.spec.clone_prefix, record.id, record.at), base.droplet.id).await?;
+            let number = work.write_release(rollout.release, &record, observation).await?;
+            // In an outdated list, the release would seem to have ended.
+            drop(
+                work.read_cluster_until(|seen| seen.release.as_ref().is_some_and(|release| release.number >= number))
+                    .await,
+            );
+            let goal = match record.kind {
+                ReleaseKind::Release => "trying",
+                ReleaseKind::Cancel | ReleaseKind::Undo => "going back to",
+                ReleaseKind::Repair => "completing",
+            };
+            let text = format!("Release started: {goal} {}", after.version_name(&record.version));
+            Ok(if is_new { Done::sentence(text) } else { continued() })
         })
         .await
-    }
-}
-
-impl<C: Cloud> DropletWork<'_, C> {
-    /// Writes the release that counts from now on, and deletes the earlier ones.
-    pub async fn write_release(&self, release: &Release, observation: &Observation) -> Result<(), Stop> {
-        let (base, prefix) =
-            (observation.require_base(&self.run.spec).map_err(Refusal::from)?, &self.run.spec.clone_prefix);
-        let tag = release.tag(prefix);
-        self.tag(&tag, base.droplet.id).await?;
-        for old in release_tags(base, prefix).into_iter().filter(|old| *old != tag) {
-            self.run.attempt(self.run.cloud.delete_tag(&old)).await;
-        }
-        Ok(())
     }
 }

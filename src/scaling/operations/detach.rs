@@ -89,7 +89,7 @@ impl<C: Cloud> Run<C> {
 }
 
 impl<C: Cloud> DropletWork<'_, C> {
-    async fn take_out(&self, member: &Member) -> DropletResult {
+    pub async fn take_out(&self, member: &Member) -> DropletResult {
         let droplet = &member.droplet;
         self.enter(Phase::Mark);
         if needs_protection(member, &self.run.spec) {

@@ -104,6 +104,10 @@ pub fn plan(selection: &Selection, context: &PlanContext<'_>) -> Result<Plan, Re
     }
     let mut warnings = context.check_scaling()?;
     warnings.extend(failure.map(|failure| failure.to_string()));
+    let is_current = |m: &&Member| m.role == Role::Clone && !observation.is_outdated(m, spec);
+    if observation.kept_clone(spec).is_some() && observation.serving().filter(is_current).all(|m| clones.contains(&m)) {
+        warnings.push("no droplet will run the version in use, because the base droplet runs another one".to_owned());
+    }
     let (count, all) = (clones.len(), targets.len());
     warnings.extend(limit.as_ref().map(|limit| format!("only {count} of {all} clones can be removed: {limit}")));
     let count_after = context.count_staying() - clones.len();
@@ -131,7 +135,7 @@ fn choose<'a>(target: Option<DropletId>, context: &PlanContext<'a>) -> Result<&'
     if target.is_some() && !options.force && !is_failing {
         return Err(Refusal::NotRemovable { name: clone.droplet.name.clone(), why: NotRemovable::NotFailing });
     }
-    if clone.serves() && !observation.can_spare(clone.droplet.id, policy.min) {
+    if clone.serves() && !observation.can_scale_down(clone.droplet.id, policy.min) {
         return Err(Refusal::AtMinimum { min: policy.min });
     }
     if !options.force
@@ -314,7 +318,12 @@ impl<C: Cloud> DropletWork<'_, C> {
         self.check_minimum(&observation, clone.id)?;
         let balancer = observation.load_balancer.clone();
         let had_left = balancer.as_ref().is_some_and(|balancer| !balancer.has(clone.id));
-        if had_left && !self.run.is_recovery() && !self.run.operation.is_requested() {
+        let is_intended = if self.run.is_release() {
+            observation.member(clone.id).is_some_and(Member::is_off)
+        } else {
+            self.run.is_recovery() || self.run.operation.is_requested()
+        };
+        if had_left && !is_intended {
             return Err(Refusal::NotRemovable { name: clone.name.clone(), why: NotRemovable::Detached }.into());
         }
         let served = observation.member(clone.id).is_some_and(|member| self.may_serve(&observation, member));

@@ -4,7 +4,7 @@
 use crate::cloud::{ApiRequest, Cloud};
 use crate::cluster::{Observation, TemporaryLimits, plural};
 use crate::policy::{Limits, Refusal, ScalingAction};
-use crate::scaling::plan::PlanContext;
+use crate::scaling::plan::{PlanContext, UPGRADE_OTHERS};
 use crate::scaling::result::{Achievement, Done, DropletResult, Stop};
 use crate::scaling::run::Run;
 use crate::scaling::{Change, OperationKind, Phase, Plan};
@@ -46,13 +46,18 @@ pub fn plan(limits: Option<TemporaryLimits>, context: &PlanContext<'_>) -> Resul
         None => "End the temporary limits, so that the configuration of each machine applies again.".to_owned(),
     };
     let new = limits.iter().flat_map(|limits| ApiRequest::add_tag(&limits.tag(&spec.clone_prefix), base.droplet.id));
-    let old = observation.limits.iter().map(|old| ApiRequest::delete_tag(&old.tag(&spec.clone_prefix)));
+    let old = observation
+        .limits
+        .iter()
+        .chain(&observation.lost.limits)
+        .map(|old| ApiRequest::delete_tag(&old.tag(&spec.clone_prefix)));
     let spending = policy.max_monthly_cost.filter(|_| limits.is_some_and(|limits| limits.max > policy.max));
     Ok(Plan {
         requests: new.chain(old).collect(),
         warnings: spending
             .map(|limit| format!("the spending limit of ${limit}/mo still applies"))
             .into_iter()
+            .chain(limits.map(|_| format!("{UPGRADE_OTHERS} may stop scaling under these limits")))
             .collect(),
         ..context.plan_one(Change::Limit(limits), base, text, Vec::new())
     })
@@ -70,7 +75,13 @@ impl<C: Cloud> Run<C> {
         if let Some(tag) = &tag {
             work.tag(tag, observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id).await?;
         }
-        for old in observation.limits.iter().map(|old| old.tag(prefix)).filter(|old| Some(old) != tag.as_ref()) {
+        for old in observation
+            .limits
+            .iter()
+            .chain(&observation.lost.limits)
+            .map(|old| old.tag(prefix))
+            .filter(|old| Some(old) != tag.as_ref())
+        {
             work.change(|| self.cloud.delete_tag(&old)).await?;
         }
         Ok(vec![work.end(Ok(self.describe_limits(limits, &observation)))])

@@ -14,6 +14,7 @@ mod up;
 use crate::cloud::Cloud;
 use crate::cluster::{ClusterSpec, DropletId, Member, Observation, TemporaryLimits};
 use crate::policy::{Policy, Refusal};
+use crate::release::Deployment;
 
 use super::plan::PlanContext;
 use super::result::{DropletResult, Stop};
@@ -21,7 +22,6 @@ use super::run::Run;
 use super::{OperationKind, Plan, PlanOptions};
 
 pub(super) use attach::command as attach_command;
-pub use deploy::Deployment;
 pub use down::removal_requests;
 pub(super) use power_on::command as power_on_command;
 pub use recover::{has_unfinished, unfinished_clones};
@@ -40,6 +40,8 @@ pub enum Change {
     Detach(DropletId),
     /// Puts a droplet back behind the load balancer.
     Attach(DropletId),
+    /// Puts all clones back that no person has taken out.
+    AttachAll,
     /// Powers a droplet on.
     PowerOn(DropletId),
     /// Starts a release, or takes it back.
@@ -89,7 +91,7 @@ impl Change {
             Self::Down(_) => OperationKind::DOWN,
             Self::Recover => OperationKind::RECOVER,
             Self::Detach(_) => OperationKind::DETACH,
-            Self::Attach(_) => OperationKind::ATTACH,
+            Self::Attach(_) | Self::AttachAll => OperationKind::ATTACH,
             Self::PowerOn(_) => OperationKind::POWER_ON,
             Self::Deploy(_) => OperationKind::DEPLOY,
             Self::Replace => OperationKind::REPLACE,
@@ -113,6 +115,7 @@ impl Change {
             Self::Recover => recover::plan(context),
             Self::Detach(id) => detach::plan(*id, context),
             Self::Attach(id) => attach::plan(*id, context),
+            Self::AttachAll => attach::plan_all(context),
             Self::PowerOn(id) => power_on::plan(*id, context),
             Self::Deploy(deployment) => deploy::plan(deployment, context),
             Self::Replace => replace::plan(context),
@@ -157,7 +160,7 @@ impl<C: Cloud> Run<C> {
             Change::Down(_) => self.down().await,
             Change::Recover => self.recover().await,
             Change::Detach(_) => self.detach().await,
-            Change::Attach(_) => self.attach().await,
+            Change::Attach(_) | Change::AttachAll => self.attach().await,
             Change::PowerOn(_) => self.power_on().await,
             Change::Deploy(ref deployment) => self.deploy(deployment).await,
             Change::Replace => self.replace().await,

@@ -5,9 +5,15 @@
 
 use futures::future;
 
+use super::down::REMOVED;
+use super::replace::is_broken;
 use crate::cloud::Cloud;
-use crate::cluster::{Droplet, DropletId, DropletStatus, Observation, OperationTag, elapsed, legacy, parse_replaces};
+use crate::cluster::{
+    Droplet, DropletId, DropletStatus, FailureClass, Member, Observation, OperationTag, Release, elapsed, legacy,
+    parse_replaces,
+};
 use crate::policy::{Refusal, ScalingAction};
+use crate::release::Rollout;
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::scaling::result::{DropletResult, Stop};
 use crate::scaling::run::{Remains, Run};
@@ -76,7 +82,10 @@ impl<C: Cloud> Run<C> {
             self.add_missing_tags(clone.id).await?;
         }
         let work = self.work_on(clones.iter().map(|clone| (Some(clone.id), clone.name.clone())));
-        let (mut additions, mut removals, mut are_released) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut additions, mut removals) = (Vec::new(), Vec::new());
+        let rollout = Rollout::running(&observation, &self.spec, &self.policy);
+        let is_wanted = |new: &&Member| rollout.as_ref().is_some_and(|rollout| rollout.has_target(new));
+        let released: Vec<DropletId> = observation.replacements().filter(is_wanted).map(|new| new.droplet.id).collect();
         for (work, droplet) in work.into_iter().zip(&clones) {
             // A clone whose addition was being undone has both tags: then the removal continues.
             let draining = droplet.draining().map(|operation| (operation.draining(), operation.at));
@@ -94,16 +103,21 @@ impl<C: Cloud> Run<C> {
                 removals.push((work, clone));
             } else {
                 additions.push((work, clone));
-                are_released.push(droplet.tags.iter().any(|tag| parse_replaces(tag).is_some()));
             }
         }
         let observation = &observation;
+        let are_released: Vec<bool> = additions.iter().map(|(_, clone)| released.contains(&clone.id)).collect();
         let additions = additions
             .into_iter()
             .map(|(work, clone)| async move { work.end(work.recover_addition(observation, clone).await) });
         let mut results = future::join_all(additions).await;
-        let released = results.iter().zip(are_released).filter(|(_, is_released)| *is_released);
-        self.reject_broken(released.map(|(result, _)| result), observation).await?;
+        let any_released =
+            |is: fn(&DropletResult) -> bool| results.iter().zip(&are_released).any(|(r, of)| *of && is(r));
+        if let Some(rollout) = rollout.as_ref().filter(|_| any_released(is_broken)) {
+            results.extend(self.handle_broken(rollout).await);
+        } else if any_released(|result| result.as_ref().is_ok_and(|done| done.is(REMOVED))) {
+            self.set_release_result(Some(FailureClass::Boot));
+        }
         results.extend(
             self.remove_all(removals.into_iter().map(|(work, clone)| (work, |_: &DropletWork<'_, C>| clone))).await,
         );
@@ -145,6 +159,8 @@ impl<C: Cloud> DropletWork<'_, C> {
             Some("it was created twice")
         } else if member.is_some_and(|member| member.droplet.status == DropletStatus::New) {
             Some("its creation did not end")
+        } else if member.is_some_and(|member| self.is_taken_back(member, observation)) {
+            Some("its version was taken back")
         } else if !was_left_to_cloud && member.is_none_or(|m| !m.attached) && self.is_late(&clone).await {
             Some("it did not become ready in time")
         } else {
@@ -157,6 +173,13 @@ impl<C: Cloud> DropletWork<'_, C> {
             Some(why) => Ok(self.undo_addition(&clone).await?.and(Some(why.to_owned()))),
             None => self.bring_into_service(&clone).await,
         }
+    }
+
+    /// Returns true if a release created a clone, and wants another version by now.
+    fn is_taken_back(&self, clone: &Member, observation: &Observation) -> bool {
+        let is_other = |release: &Release| release.target().is_of(&clone.droplet, &self.run.spec) == Some(false);
+        clone.droplet.tags.iter().any(|tag| parse_replaces(tag).is_some())
+            && observation.release.as_ref().is_some_and(is_other)
     }
 
     /// Returns true if there was time for a complete operation, and for another one that tried to finish it. The time starts when

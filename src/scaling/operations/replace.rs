@@ -1,27 +1,26 @@
-//! Makes the next step of a release. What is next follows from the cluster, so that any machine can continue: new droplets are
-//! added, judged, and then the old ones leave.
+//! Carries out the step that `release` has chosen.
 
 use futures::future;
 
+use super::down::removal_requests;
+use super::up::{addition_requests, droplet_from};
 use crate::cloud::{Cloud, NewDroplet};
 use crate::cluster::{
-    DropletId, FailureClass, Nonce, Observation, OperationTag, Release, ReleaseState, Version, free_clone_names,
-    parse_releasing, parse_replaces, replaces_tag,
+    DropletId, FailureClass, Observation, OperationTag, RETIRED_TAG, ReleaseFailure, ReleaseRecord, Verdict,
+    free_clone_names, replaces_tag,
 };
-use crate::policy::{NotReleased, Policy, Refusal, ReleaseStep, ScalingAction, differences, next_release_step};
+use crate::policy::{NotReleased, Refusal, ScalingAction};
+use crate::release::{NextStep, Rollout, StepAction, Waiting, describe_end, droplet_names, next_step};
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
-use crate::scaling::result::{Achievement, Done, DropletResult, Stop};
+use crate::scaling::result::{Done, DropletResult, Stop};
 use crate::scaling::run::Run;
 use crate::scaling::{Change, OperationKind, Phase, Plan};
-
-use super::down::removal_requests;
-use super::up::{addition_requests, free_places, new_droplet};
 
 impl OperationKind {
     /// Makes the next step of a release.
     pub const REPLACE: &'static Self = &Self {
         key: "replace",
-        name: "Release",
+        name: "Release step",
         activity: "Releasing a new version",
         title: "Continue the release",
         button: "continue",
@@ -33,72 +32,66 @@ impl OperationKind {
     };
 }
 
-const ACCEPTED: Achievement = Achievement::new(["works and is in use now"; 2]);
-const FINISHED: Achievement = Achievement::new(["runs on all clones"; 2]);
-
-/// Plans the next step.
-pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
-    let PlanContext { observation, spec, .. } = *context;
-    let base = observation.require_base(spec)?;
-    let balancer = observation.require_load_balancer(spec)?;
-    context.check_unlocked()?;
-    let step = next_release_step(observation, spec).ok_or(Refusal::NotReleased(NotReleased::NotRunning))?;
-    let existing = |ids: &[DropletId]| PlannedDroplets::Existing {
-        clones: ids.iter().filter_map(|id| observation.member(*id)).map(PlannedDroplet::new).collect(),
-    };
-    let (text, droplets, requests) = match step {
-        ReleaseStep::Wait => return Err(Refusal::NotReleased(NotReleased::Waiting)),
-        ReleaseStep::Add { version, replaced } => {
-            let new = new_droplets(&version, &replaced, context)?;
-            let project = spec.clone.project.as_ref().or(balancer.project.as_ref());
-            let requests = new.iter().flat_map(|new| addition_requests(new, balancer, project)).collect();
-            let NewDroplet { size, region, .. } = new[0].clone();
-            let names: Vec<String> = new.into_iter().map(|new| new.name).collect();
-            let (image, price) = (observation.image_name(version.image), observation.clone_price(spec));
-            let text = format!("Starting {}", names.join(", "));
-            (text, PlannedDroplets::New { names, size, region, image, price }, requests)
+/// Returns the step to make now, or why there is none.
+fn next_action(PlanContext { observation, spec, policy, options }: &PlanContext<'_>) -> Result<StepAction, Refusal> {
+    Err(match next_step(observation, spec, policy, options.own) {
+        NextStep::Do(StepAction::Recover) => {
+            Refusal::Unfinished { droplets: observation.unfinished().map(|m| m.droplet.name.clone()).collect() }
         }
-        ReleaseStep::Remove(ids) => {
-            let requests = ids.iter().flat_map(|id| removal_requests(*id, balancer)).collect();
-            ("Removing droplets that are not needed any more".to_owned(), existing(&ids), requests)
-        }
-        ReleaseStep::Accept => ("The new version works".to_owned(), existing(&[base.droplet.id]), Vec::new()),
-        ReleaseStep::Reject(why) => (why.to_string(), existing(&[base.droplet.id]), Vec::new()),
-        ReleaseStep::Finish => ("Ending the release".to_owned(), existing(&[base.droplet.id]), Vec::new()),
-    };
-    Ok(Plan {
-        change: Change::Replace,
-        text,
-        droplets,
-        count_after: observation.count(),
-        warnings: Vec::new(),
-        requests: with_lock(requests),
-        limit: None,
+        NextStep::Do(action) => return Ok(action),
+        NextStep::Wait(Waiting::Pause(remaining)) => Refusal::Paused { remaining },
+        NextStep::Wait(Waiting::Lock(refusal)) => refusal,
+        NextStep::Wait(_) => NotReleased::Waiting.into(),
+        NextStep::Blocked(blockage) => blockage.into(),
+        NextStep::Ended => NotReleased::NotRunning.into(),
     })
 }
 
-/// Returns new droplets of this version for as many of the old ones as there is room for.
-fn new_droplets(
-    version: &Version,
-    replaced: &[DropletId],
-    context: &PlanContext<'_>,
-) -> Result<Vec<NewDroplet>, Refusal> {
+/// Plans the next step.
+pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
-    let base = &observation.require_base(spec)?.droplet;
-    let balancer = observation.require_load_balancer(spec)?;
-    let policy = &Policy { max: policy.max + observation.extra_places(), ..policy.clone() };
-    let (free, limit) = free_places(&PlanContext { policy, ..*context }, balancer);
-    if free == 0 {
-        return Err(limit);
+    let action = next_action(context)?;
+    let (base, balancer) = (observation.require_base(spec)?, observation.require_load_balancer(spec)?);
+    let text = NextStep::Do(action.clone()).describe(observation, spec);
+    let mut plan = context.plan_one(Change::Replace, base, text, Vec::new());
+    match (action, Rollout::running(observation, spec, policy)) {
+        (StepAction::Add { version, replaced }, Some(rollout)) => {
+            let new = successors(&replaced, &rollout, |_| OperationTag::placeholder(observation.at))?;
+            let project = spec.clone.project.as_ref().or(balancer.project.as_ref());
+            plan.requests = with_lock(new.iter().flat_map(|(new, _)| addition_requests(new, balancer, project)));
+            plan.droplets = PlannedDroplets::New {
+                region: new[0].0.region.clone(),
+                names: new.into_iter().map(|(new, _)| new.name).collect(),
+                image: observation.image_name(version.image),
+                size: version.size,
+                price: rollout.price(),
+            };
+        }
+        (StepAction::Remove(ids) | StepAction::Discard(ids), _) => {
+            plan.requests = with_lock(ids.iter().flat_map(|id| removal_requests(*id, balancer)));
+            let clones = ids.iter().filter_map(|id| observation.member(*id)).map(PlannedDroplet::new).collect();
+            plan.droplets = PlannedDroplets::Existing { clones };
+        }
+        _ => {}
     }
+    Ok(plan)
+}
+
+/// Returns a new droplet for each old one.
+fn successors(
+    replaced: &[DropletId],
+    rollout: &Rollout<'_>,
+    operation_tag: impl Fn(usize) -> OperationTag,
+) -> Result<Vec<(NewDroplet, OperationTag)>, Refusal> {
+    let Rollout { observation, spec, .. } = *rollout;
+    let (base, image) = (&observation.require_base(spec)?.droplet, rollout.require_image()?);
     let taken = observation.members.iter().map(|m| m.droplet.name.as_str()).chain([spec.base_droplet.as_str()]);
-    let names = free_clone_names(&spec.clone_prefix, taken);
-    let placeholder = OperationTag { at: observation.at, nonce: Nonce::new(0) };
-    let new = names.take(free).zip(replaced).map(|(name, old)| {
-        let mut new = new_droplet(observation, spec, base, &name, &placeholder)?;
-        (new.image, new.size) = (version.image, version.size.clone());
+    let new = free_clone_names(&spec.clone_prefix, taken).zip(replaced).enumerate().map(|(index, (name, old))| {
+        let operation = operation_tag(index);
+        let mut new = droplet_from(image, observation, spec, base, &name, &operation)?;
+        new.size.clone_from(&rollout.target().size);
         new.tags.push(replaces_tag(*old, observation.at));
-        Ok(new)
+        Ok((new, operation))
     });
     new.collect()
 }
@@ -106,120 +99,100 @@ fn new_droplets(
 impl<C: Cloud> Run<C> {
     /// Makes the next step.
     pub async fn replace(&self) -> Result<Vec<DropletResult>, Stop> {
-        let start = self.start();
+        let (start, spec) = (self.start(), &*self.spec);
         let (observation, planned) = start.lock_cluster().await?;
-        let step = next_release_step(&observation, &self.spec);
-        let (Some(step), Some(base)) = (step, observation.base_member().map(|base| &base.droplet)) else {
-            return Err(Refusal::NotReleased(NotReleased::NotRunning).into());
-        };
-        let release = observation.release.as_ref();
-        let name = |version: fn(&Release) -> &Version| {
-            release.map_or_else(|| base.name.clone(), |release| observation.image_name(version(release).image))
-        };
-        let done = |name: String, what, remark| Ok(vec![Ok(Done::new(&name, what).and(remark))]);
-        match step {
-            ReleaseStep::Wait => Err(Refusal::NotReleased(NotReleased::Waiting).into()),
-            ReleaseStep::Add { version, replaced } => self.add_replacements(&version, &replaced, &observation).await,
-            ReleaseStep::Remove(_) => Ok(self.remove_replaced(planned.existing(), &observation).await),
-            ReleaseStep::Accept => {
-                start.enter(Phase::Mark);
-                if let Some(release) = release {
-                    start.write_release(&release.accepted(), &observation).await?;
-                }
-                let differences = differences(&observation);
-                let remark = (!differences.is_empty()).then(|| differences.join(", "));
-                done(name(|release| &release.other), ACCEPTED, remark)
-            }
-            ReleaseStep::Reject(why) => {
-                start.enter(Phase::Mark);
-                if let Some(release) = release {
-                    start.write_release(&release.rejected(), &observation).await?;
-                }
-                let failed: fn(&Release) -> &Version = match release.map(|release| release.state) {
-                    Some(ReleaseState::Accepted) => |release| &release.in_use,
-                    _ => |release| &release.other,
-                };
-                let rejected = NotReleased::Rejected { version: name(failed), why: why.to_string() };
-                Ok(vec![Err(Refusal::NotReleased(rejected).into())])
-            }
-            ReleaseStep::Finish => {
+        let (observation, policy) = (&*observation, &self.policy.in_force(&observation));
+        let action = next_action(&PlanContext { observation, spec, policy, options: self.plan_options() })?;
+        let base = observation.require_base(spec).map_err(Refusal::from)?;
+        let done = |text: String| vec![Ok(Done::sentence(text))];
+        Ok(match (action, Rollout::running(observation, spec, policy)) {
+            // Every operation does that as soon as it has the lock.
+            (StepAction::Restore, _) => done(format!("{} has the tags of the release again", base.droplet.name)),
+            (StepAction::Finish, rollout) => {
                 start.enter(Phase::Cleanup);
-                self.end_release(&observation).await?;
-                done(name(|release| &release.in_use), FINISHED, None)
+                start.end_release(observation).await?;
+                let end =
+                    rollout.map_or_else(|| "its start was interrupted".to_owned(), |_| describe_end(observation, spec));
+                done(format!("Release finished: {end}"))
             }
-        }
+            (StepAction::Recover, _) | (_, None) => return Err(Refusal::from(NotReleased::NotRunning).into()),
+            (StepAction::Add { replaced, .. }, Some(rollout)) => self.add_successors(&replaced, &rollout).await?,
+            (StepAction::Judge(verdict), Some(rollout)) => {
+                start.enter(Phase::Mark);
+                vec![self.store_verdict(verdict, &rollout).await]
+            }
+            (StepAction::Remove(_), _) => {
+                let results = self.remove_together(planned.existing(), observation).await;
+                if results.iter().all(Result::is_ok) {
+                    self.set_release_result(None);
+                }
+                results
+            }
+            (StepAction::Discard(_), _) => {
+                self.set_release_result(Some(FailureClass::Health));
+                self.remove_together(planned.existing(), observation).await
+            }
+            (StepAction::Keep(ids), _) => {
+                start.unpair(observation, |new, _| ids.contains(&new)).await?;
+                done(format!("{} stays as an additional clone", droplet_names(&ids, observation)))
+            }
+            (StepAction::RetireBase, _) => {
+                start.tag(RETIRED_TAG, base.droplet.id).await?;
+                let done = start.take_out(base).await?;
+                start.unpair(observation, |_, old| old == base.droplet.id).await?;
+                vec![Ok(done)]
+            }
+            (StepAction::ReturnBase, _) => vec![start.put_back(observation, base).await],
+        })
     }
 
-    /// Adds new droplets. If one of them does not work, neither does their version.
-    async fn add_replacements(
-        &self,
-        version: &Version,
-        replaced: &[DropletId],
-        observation: &Observation,
-    ) -> Result<Vec<DropletResult>, Stop> {
-        let policy = &self.policy.in_force(observation);
-        let context = PlanContext { observation, spec: &self.spec, policy, options: self.plan_options() };
-        let new = new_droplets(version, replaced, &context)?.into_iter().enumerate().map(|(index, mut new)| {
-            let operation = self.operation_tag(index);
-            new.tags.retain(|tag| OperationTag::parse_pending(tag).is_none());
-            new.tags.push(operation.pending());
-            (new, operation)
-        });
-        let results = self.add_all(new.collect(), observation).await;
-        self.reject_broken(&results, observation).await?;
+    async fn add_successors(&self, replaced: &[DropletId], rollout: &Rollout<'_>) -> Result<Vec<DropletResult>, Stop> {
+        let new = successors(replaced, rollout, |index| self.operation_tag(index))?;
+        let results = self.add_all(new, rollout.fallback_sizes(), rollout.observation).await;
+        let version = rollout.observation.version_name(rollout.target());
+        let mut results: Vec<DropletResult> = results.into_iter().map(|result| Ok(result?.of(&version))).collect();
+        if results.iter().any(is_broken) {
+            results.extend(self.handle_broken(rollout).await);
+        }
         Ok(results)
     }
 
-    /// Rejects the new version if one of its droplets did not get into service.
-    pub async fn reject_broken<'a>(
-        &self,
-        results: impl IntoIterator<Item = &'a DropletResult>,
-        observation: &Observation,
-    ) -> Result<(), Stop> {
-        let is_broken = |result: &DropletResult| {
-            matches!(result, Err(Stop::Failed { class: FailureClass::Boot | FailureClass::Health, .. }))
-        };
-        match observation.release.as_ref().filter(|release| release.state != ReleaseState::Rejected) {
-            Some(release) if results.into_iter().any(is_broken) => {
-                self.start().write_release(&release.rejected(), observation).await
-            }
-            _ => Ok(()),
-        }
+    /// Draws the consequence from a new droplet that did not get into service: rejects its version if that is new.
+    pub async fn handle_broken(&self, rollout: &Rollout<'_>) -> Option<DropletResult> {
+        let verdict = rollout.is_judged().then_some(Verdict::Fails(ReleaseFailure::NotStarted));
+        let result = future::OptionFuture::from(verdict.map(|verdict| self.store_verdict(verdict, rollout))).await;
+        self.set_release_result(Some(FailureClass::Health));
+        result
     }
 
-    /// Removes droplets in parallel, and then the tags that say who has replaced them.
-    async fn remove_replaced(&self, old: &[PlannedDroplet], observation: &Observation) -> Vec<DropletResult> {
+    async fn store_verdict(&self, verdict: Verdict, rollout: &Rollout<'_>) -> DropletResult {
+        let (version, why) = (rollout.observation.version_name(rollout.target()), verdict.reason());
+        let record = ReleaseRecord { verdict: Some(verdict), ..rollout.record.clone() };
+        let release = if record.has_failed() { rollout.release.rejected() } else { rollout.release.accepted() };
+        self.start().write_release(&release, &record, rollout.observation).await?;
+        self.set_release_result(None);
+        if record.has_failed() {
+            return Err(Stop::failed(FailureClass::Health, NotReleased::Rejected { version, why }.to_string()));
+        }
+        Ok(Done::sentence(format!("{version} is in use now: {why}")))
+    }
+
+    /// Removes droplets in parallel.
+    async fn remove_together(&self, old: &[PlannedDroplet], observation: &Observation) -> Vec<DropletResult> {
         let work = self.work_on(old.iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
         let removals = work.into_iter().zip(old).map(|(work, clone)| async move {
+            work.wait_for_turn().await;
             let clone = work.leaving(clone, observation);
-            work.end(work.remove(&clone, None).await)
+            let done = work.end(work.remove(&clone, None).await)?;
+            work.unpair(observation, |new, old| [new, old].contains(&clone.id)).await?;
+            let image = observation.member(clone.id).and_then(|member| observation.image_of(member));
+            Ok(image.into_iter().fold(done, |done, image| done.of(&observation.image_name(image))))
         });
-        let results = future::join_all(removals).await;
-        let removed = old.iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(clone, _)| clone.droplet);
-        for id in removed {
-            for tag in replaces_tags(observation, |new, old| new == id || old == id) {
-                self.attempt(self.cloud.delete_tag(&tag)).await;
-            }
-        }
-        results
-    }
-
-    /// Deletes the tags that only a running release needs. The release itself stays.
-    async fn end_release(&self, observation: &Observation) -> Result<(), Stop> {
-        let tags = observation.members.iter().flat_map(|member| &member.droplet.tags);
-        let releasing = tags.filter(|tag| parse_releasing(&self.spec.clone_prefix, tag).is_some()).cloned();
-        // The last one says that there is something to delete.
-        for tag in replaces_tags(observation, |_, _| true).into_iter().chain(releasing) {
-            self.start().change(|| self.cloud.delete_tag(&tag)).await?;
-        }
-        Ok(())
+        future::join_all(removals).await
     }
 }
 
-/// Returns the tags of new droplets for which `is_wanted` accepts the new and the old droplet.
-fn replaces_tags(observation: &Observation, is_wanted: impl Fn(DropletId, DropletId) -> bool) -> Vec<String> {
-    let tags = observation.members.iter().flat_map(|m| m.droplet.tags.iter().map(|tag| (m.droplet.id, tag)));
-    let is_wanted =
-        |(new, tag): &(DropletId, &String)| parse_replaces(tag).is_some_and(|(old, _)| is_wanted(*new, old));
-    tags.filter(is_wanted).map(|(_, tag)| tag.clone()).collect()
+/// Returns true if a new droplet itself has failed, and not the API.
+pub fn is_broken(result: &DropletResult) -> bool {
+    matches!(result, Err(Stop::Failed { class: FailureClass::Boot | FailureClass::Health, .. }))
 }

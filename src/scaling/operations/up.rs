@@ -7,8 +7,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::cloud::{ApiRequest, Cloud, CloudError, CloudErrorKind, NewDroplet};
 use crate::cluster::{
-    ClusterSpec, Cost, Droplet, DropletId, FailureClass, LoadBalancer, MAX_MEMBERS_BY_ID, MAX_NEW_DROPLETS, Membership,
-    Nonce, Observation, OperationTag, Role, elapsed, free_clone_names,
+    ClusterSpec, Cost, Droplet, DropletId, FailureClass, Image, LoadBalancer, MAX_NEW_DROPLETS, Membership,
+    Observation, OperationTag, Role, elapsed, free_clone_names,
 };
 use crate::policy::{NotRemovable, Refusal, ScalingAction};
 use crate::scaling::findings::firewall_gaps;
@@ -53,14 +53,14 @@ pub fn plan(count: usize, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     if being_created.len() >= MAX_NEW_DROPLETS {
         return Err(Refusal::BeingCreated { droplets: being_created });
     }
-    let (free, limit) = free_places(context, balancer);
+    let (free, limit) = context.policy.free_places(observation.highest_clone_price(spec), 0, observation);
     if count.min(free) == 0 {
         return Err(limit);
     }
     let mut warnings = context.check_scaling()?;
     let taken = observation.members.iter().map(|m| m.droplet.name.as_str()).chain([spec.base_droplet.as_str()]);
     let names: Vec<String> = free_clone_names(&spec.clone_prefix, taken).take(count.min(free)).collect();
-    let placeholder = OperationTag { at: observation.at, nonce: Nonce::new(0) };
+    let placeholder = OperationTag::placeholder(observation.at);
     let new = names.iter().map(|name| {
         let mut new = new_droplet(observation, spec, base, name, &placeholder)?;
         new.tags.push("<log>".to_owned());
@@ -101,24 +101,6 @@ pub fn plan(count: usize, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     })
 }
 
-/// Returns how many clones can be added, and what limits them.
-pub fn free_places(
-    PlanContext { observation, spec, policy, .. }: &PlanContext<'_>,
-    balancer: &LoadBalancer,
-) -> (usize, Refusal) {
-    let count = observation.count();
-    let account = observation.droplet_limit.map(|limit| {
-        (usize::try_from(limit).unwrap_or(usize::MAX).saturating_sub(count), Refusal::DropletLimit { limit })
-    });
-    let listed = balancer.members.len();
-    let load_balancer = (balancer.membership == Membership::ById).then(|| {
-        let full = Refusal::LoadBalancerFull { name: balancer.name.clone(), count: listed };
-        (MAX_MEMBERS_BY_ID.saturating_sub(listed), full)
-    });
-    let others = account.into_iter().chain(load_balancer);
-    others.fold(policy.room(observation, spec), |least, next| if next.0 < least.0 { next } else { least })
-}
-
 /// The droplet that scaling up creates: like the base droplet, except for what is configured.
 pub fn new_droplet(
     observation: &Observation,
@@ -127,7 +109,18 @@ pub fn new_droplet(
     name: &str,
     operation: &OperationTag,
 ) -> Result<NewDroplet, Refusal> {
-    let snapshot = observation.require_snapshot(spec)?;
+    droplet_from(observation.require_snapshot(spec)?, observation, spec, base, name, operation)
+}
+
+/// Like [`new_droplet`], from this snapshot.
+pub fn droplet_from(
+    snapshot: &Image,
+    observation: &Observation,
+    spec: &ClusterSpec,
+    base: &Droplet,
+    name: &str,
+    operation: &OperationTag,
+) -> Result<NewDroplet, Refusal> {
     let region = spec.clone.region.clone().unwrap_or_else(|| base.region.clone());
     if !snapshot.regions.is_empty() && !snapshot.regions.contains(&region) {
         return Err(Refusal::SnapshotElsewhere { snapshot: snapshot.name.clone(), region });
@@ -195,20 +188,26 @@ impl<C: Cloud> Run<C> {
             Ok((new, operation))
         };
         let new = planned.new_names().iter().enumerate().map(new).collect::<Result<Vec<_>, Refusal>>()?;
-        let mut results = self.add_all(new, &observation).await;
+        let mut results = self.add_all(new, &self.spec.clone.fallback_sizes, &observation).await;
         results.extend(planned.limit.map(|refusal| Err(refusal.into())));
         Ok(results)
     }
 
     /// Adds these clones in parallel, as many at a time as DigitalOcean creates.
-    pub async fn add_all(&self, new: Vec<(NewDroplet, OperationTag)>, observation: &Observation) -> Vec<DropletResult> {
+    pub async fn add_all(
+        &self,
+        new: Vec<(NewDroplet, OperationTag)>,
+        other_sizes: &[String],
+        observation: &Observation,
+    ) -> Vec<DropletResult> {
         let may_lack_cluster_tag = observation.leaves_by_tag(&self.spec);
         let work = self.work_on(new.iter().map(|(new, _)| (None, new.name.clone())));
         let places = &Semaphore::new(MAX_NEW_DROPLETS.saturating_sub(observation.being_created().count()));
         let additions = work.into_iter().zip(new).map(|(work, (new, operation))| async move {
+            work.wait_for_turn().await;
             let _place = places.acquire().await;
             let result = match self.check_creations() {
-                Ok(()) => work.add(new, &operation, may_lack_cluster_tag).await,
+                Ok(()) => work.add(new, other_sizes, &operation, may_lack_cluster_tag).await,
                 Err(refusal) => Err(refusal.into()),
             };
             work.end(result)
@@ -226,10 +225,16 @@ impl<C: Cloud> Run<C> {
 }
 
 impl<C: Cloud> DropletWork<'_, C> {
-    async fn add(&self, mut new: NewDroplet, operation: &OperationTag, may_lack_cluster_tag: bool) -> DropletResult {
+    async fn add(
+        &self,
+        mut new: NewDroplet,
+        other_sizes: &[String],
+        operation: &OperationTag,
+        may_lack_cluster_tag: bool,
+    ) -> DropletResult {
         self.enter(Phase::Create);
         let size = new.size.clone();
-        let id = self.create(&mut new, &operation.pending()).await?;
+        let id = self.create(&mut new, other_sizes, &operation.pending()).await?;
         self.set_droplet(id);
         let tag = operation.pending();
         let clone = TaggedClone { id, name: new.name, tag, since: operation.at, may_lack_cluster_tag };
@@ -241,8 +246,8 @@ impl<C: Cloud> DropletWork<'_, C> {
 
     /// Sends the create request once for each size until one is available. Without a response, looks the droplet up by its
     /// pending tag instead of retrying.
-    async fn create(&self, new: &mut NewDroplet, pending_tag: &str) -> Result<DropletId, Stop> {
-        let mut other_sizes = self.run.spec.clone.fallback_sizes.iter();
+    async fn create(&self, new: &mut NewDroplet, other_sizes: &[String], pending_tag: &str) -> Result<DropletId, Stop> {
+        let mut other_sizes = other_sizes.iter();
         let error = loop {
             self.check_lock().await?;
             // If the operation is interrupted from here on, others may not see the droplet yet.
@@ -366,8 +371,12 @@ impl<C: Cloud> DropletWork<'_, C> {
     /// Removes the pending tag once DigitalOcean lists the new clone. Until then only this tag leads to it.
     async fn finish_addition(&self, clone: &TaggedClone) {
         self.enter(Phase::Cleanup);
+        let was_listed =
+            self.run.reader.lock().await.last.as_ref().is_some_and(|(_, seen)| seen.member(clone.id).is_some());
         let is_listed = async {
-            while !self.read_cluster().await.is_ok_and(|observation| observation.member(clone.id).is_some()) {
+            while !was_listed
+                && !self.read_cluster().await.is_ok_and(|observation| observation.member(clone.id).is_some())
+            {
                 sleep(self.run.spec.timing.step_poll).await;
             }
         };

@@ -34,7 +34,16 @@ impl World {
     /// Adds a snapshot of the base droplet, and returns its id.
     pub fn add_snapshot(&mut self, name: &str, flaw: Flaw) -> u64 {
         let base = self.droplets.values().find(|droplet| droplet.name == self.scenario.cluster.base);
-        let id = self.add_image(name, base.map_or(0, |base| base.id));
+        self.add_version(name, flaw, base.map_or(0, |base| base.id))
+    }
+
+    /// Adds a snapshot of a droplet that existed only to build it, and returns its id.
+    pub fn add_built_image(&mut self, name: &str, flaw: Flaw) -> u64 {
+        self.add_version(name, flaw, 1)
+    }
+
+    fn add_version(&mut self, name: &str, flaw: Flaw, droplet: u64) -> u64 {
+        let id = self.add_image(name, droplet);
         let now = self.now_ms;
         if let Some(image) = self.images.last_mut() {
             (image.created_at_ms, image.flaw) = (now, flaw);
@@ -79,6 +88,11 @@ impl World {
             droplet.unhealthy = unhealthy;
         }
         self.update_members();
+    }
+
+    /// Changes how many droplets the account may have.
+    pub fn set_droplet_limit(&mut self, limit: usize) {
+        Arc::make_mut(&mut self.scenario).account.droplet_limit = limit;
     }
 
     /// Ends all random faults of the scenario.

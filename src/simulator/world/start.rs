@@ -60,7 +60,8 @@ impl World {
         world.add_other_resources();
         world.add_cluster();
         for version in &scenario.versions {
-            world.add_snapshot(&version.name, version.flaw);
+            let add = if version.built_elsewhere { Self::add_built_image } else { Self::add_snapshot };
+            add(&mut world, &version.name, version.flaw);
         }
         world.advance(now_ms);
         Ok(world)

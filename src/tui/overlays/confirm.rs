@@ -222,7 +222,8 @@ impl Confirm {
 
 /// Plans a change, or explains why that is impossible at the moment.
 fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
-    if context.cluster.is_operating() {
+    // A release waits for its turn.
+    if context.cluster.is_operating() && !change.kind().is_of_release() {
         let time = RunningOperation::find(context).map(|running| format!(" ({})", running.time(context)));
         return Err(format!(
             "An operation is running{}. As soon as it has finished, you can confirm here.",

@@ -97,8 +97,12 @@ impl View for Help {
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let theme = context.theme();
-        let lines = Self::lines(context);
+        let mut lines = Self::lines(context);
         let columns = (area.width.saturating_sub(4) / COLUMN_WIDTH).clamp(1, 3);
+        let end_of_first = lines.len() / usize::from(columns);
+        if lines.get(end_of_first).is_some_and(|line| line.width() == 0) {
+            lines.remove(end_of_first);
+        }
         let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX).div_ceil(columns);
         let height = (rows + 2).min(area.height);
         let area = overlay_area(frame, context, area, (area.width, height));

@@ -8,6 +8,7 @@ mod help;
 mod limits;
 mod list;
 mod log_line;
+mod release;
 
 pub use choices::{choose_columns, choose_copy, choose_export, choose_sorting, palette};
 pub use confirm::{Confirm, Question, confirm};
@@ -17,3 +18,4 @@ pub use help::Help;
 pub use limits::LimitsDialog;
 pub use list::{List, ListEntry};
 pub use log_line::LineDetails;
+pub use release::{SnapshotList, take_back};

@@ -8,14 +8,12 @@ use ratatui::widgets::Paragraph;
 
 use super::events::event_line;
 use crate::cluster::{
-    DropletId, Member, Metric, Observation, Release, ReleaseState, Role, format_duration, plural, short_list,
+    Member, Metric, Observation, Release, ReleaseKind, ReleaseState, Role, elapsed, format_duration, plural,
 };
 use crate::keymap::KeyAction;
-use crate::policy::{
-    RELEASE_CHECKS, ReleaseStep, is_replaceable, next_release_step, release_batches, release_step_duration,
-};
-use crate::scaling::{Deployment, OperationKind};
-use crate::tui::format::{UNKNOWN, fit};
+use crate::release::{NextStep, PastRelease, ReleaseProgress, is_replaceable, release_batches, release_step_duration};
+use crate::scaling::Deployment;
+use crate::tui::format::{UNKNOWN, age, fit};
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{Charts, panel, value, wrap};
 use crate::worker::{Event, EventKind};
@@ -58,7 +56,7 @@ impl<'a> Comparison<'a> {
                 member.role == Role::Clone && version.is_of(&member.droplet, &context.cluster.spec) == Some(true)
             };
             let clones = observation.members.iter().filter(is_clone).collect();
-            VersionState { name: observation.image_name(version.image), clones }
+            VersionState { name: observation.version_name(version), clones }
         };
         Some(Self { context, observation, release, old: state(old), new: state(new) })
     }
@@ -67,10 +65,16 @@ impl<'a> Comparison<'a> {
         self.observation.releasing.is_some()
     }
 
+    fn is_repair(&self) -> bool {
+        self.observation.release_record().is_some_and(|record| record.kind == ReleaseKind::Repair)
+    }
+
     fn title(&self) -> Line<'static> {
         let theme = self.context.theme();
         let (old, new) = (&self.old.name, &self.new.name);
+        let in_use = self.observation.version_name(&self.release.in_use);
         let (text, style) = match (self.release.state, self.is_running()) {
+            _ if self.is_repair() => (format!("{in_use} is in use"), theme.ok),
             (ReleaseState::Trial, _) => (format!("Trying {new}"), theme.capacity),
             (ReleaseState::Accepted, true) => (format!("Replacing {old} by {new}"), theme.capacity),
             (ReleaseState::Accepted, false) => (format!("{new} is in use"), theme.ok),
@@ -83,14 +87,14 @@ impl<'a> Comparison<'a> {
     /// Says what happens next, and when the release will be done.
     fn outlook(&self) -> Vec<Line<'static>> {
         let theme = self.context.theme();
-        if !self.is_running() {
-            let text = match self.release.state {
-                ReleaseState::Rejected => format!("{} is in use again.", self.old.name),
-                _ => format!("{} was in use before.", self.old.name),
-            };
-            return vec![text.into()];
+        let progress = ReleaseProgress::new(self.observation, &self.context.cluster.spec, &self.context.cluster.policy);
+        let next = self.context.complete(&format!("{}.", progress.text));
+        match progress.step {
+            NextStep::Ended => return vec![format!("Result: {next}").into(), progress.serving().into()],
+            NextStep::Blocked(_) => return vec![Line::styled(next, theme.error), progress.serving().into()],
+            _ if self.is_repair() => return vec![next.into(), progress.serving().into()],
+            NextStep::Do(_) | NextStep::Wait(_) => {}
         }
-        let next = next_step(self.observation, self.context).unwrap_or_default();
         let (steps, left) = self.steps();
         let spec = &self.context.cluster.spec;
         let time = format_duration(release_step_duration(&spec.timing).saturating_mul(left));
@@ -177,6 +181,20 @@ impl<'a> Comparison<'a> {
         lines
     }
 
+    /// The last releases from any machine, the newest first.
+    fn past(&self, count: u16) -> Vec<Line<'static>> {
+        let theme = self.context.theme();
+        let line = |past: &PastRelease| {
+            let PastRelease { record, snapshot, result } = past;
+            let when = format!("{:>4} ago  ", age(elapsed(record.at, self.observation.at)));
+            let why = record.verdict.as_ref().map(|verdict| format!(": {}", verdict.reason())).unwrap_or_default();
+            let what = format!("{} {snapshot}, from {}  ", record.kind.word(), record.host);
+            let result = if record.has_failed() { Span::styled(*result, theme.error) } else { result.bold() };
+            Line::from(vec![Span::styled(when, theme.label), what.into(), result, why.into()])
+        };
+        PastRelease::all(self.observation).iter().rev().take(count.into()).map(line).collect()
+    }
+
     fn draw(&self, frame: &mut Frame, area: Rect) {
         let mut lines = self.outlook();
         lines.push(Line::default());
@@ -184,8 +202,15 @@ impl<'a> Comparison<'a> {
         let lines: Vec<Line> = lines.iter().flat_map(|line| wrap(line, area.width)).collect();
         let height = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_add(2);
         let event_rows = EVENT_ROWS[usize::from(area.height >= 34)];
-        let rows = [Constraint::Length(height), Constraint::Fill(1), Constraint::Length(event_rows)];
-        let [top, charts, events] = Layout::vertical(rows).areas(area);
+        let past = self.past(event_rows / 2);
+        let past_rows = if past.is_empty() { 0 } else { u16::try_from(past.len()).unwrap_or(0) + 1 };
+        let rows = [
+            Constraint::Length(height),
+            Constraint::Fill(1),
+            Constraint::Length(past_rows),
+            Constraint::Max(event_rows),
+        ];
+        let [top, charts, history, events] = Layout::vertical(rows).areas(area);
         let block = panel(self.context.theme(), self.title());
         frame.render_widget(Paragraph::new(lines).block(block), top);
         if charts.height >= 4 {
@@ -195,43 +220,15 @@ impl<'a> Comparison<'a> {
                 Charts::new(&self.context).mean(frame, place, Metric::Cpu, (&name, &version.clones));
             }
         }
+        frame.render_widget(Paragraph::new(past).block(panel(self.context.theme(), "Releases")), history);
         draw_events(frame, events, &self.context);
     }
 }
 
-/// Says what comes next.
-fn next_step(observation: &Observation, context: Context) -> Option<String> {
-    let names = |ids: &[DropletId]| {
-        let droplets: Vec<_> = ids.iter().filter_map(|id| observation.droplet(*id)).collect();
-        short_list(&droplets, |droplet| droplet.name.clone())
-    };
-    Some(match next_release_step(observation, &context.cluster.spec)? {
-        ReleaseStep::Add { replaced, .. } => format!("{} will start next.", plural(replaced.len(), "new droplet")),
-        ReleaseStep::Wait => {
-            let new: Vec<&Member> = observation.replacements().collect();
-            let who = short_list(&new, |member| member.droplet.name.clone());
-            let passed = observation.trial.as_ref().map(|trial| {
-                let passed =
-                    |member: &&Member| trial.passed_checks.get(&member.droplet.id).copied().unwrap_or_default();
-                new.iter().map(passed).min().unwrap_or_default().min(RELEASE_CHECKS)
-            });
-            match passed.filter(|_| new.iter().all(|member| !member.is_unfinished())) {
-                Some(passed) => format!("{who}: {passed} of {RELEASE_CHECKS} health checks passed."),
-                None => format!("Starting {who}."),
-            }
-        }
-        ReleaseStep::Accept => "The new droplet works.".to_owned(),
-        ReleaseStep::Reject(why) => format!("The new version fails: {why}."),
-        ReleaseStep::Remove(ids) => format!("Removing {}.", names(&ids)),
-        ReleaseStep::Finish => "Everything has been replaced.".to_owned(),
-    })
-}
-
 /// Draws what has happened in releases.
 fn draw_events(frame: &mut Frame, area: Rect, context: &Context) {
-    let is_release = |kind: &OperationKind| [OperationKind::DEPLOY.key, OperationKind::REPLACE.key].contains(&kind.key);
     let is_shown = |event: &Event| match &event.kind {
-        EventKind::OperationEnded { kind, .. } | EventKind::OperationRefused { kind, .. } => is_release(kind),
+        EventKind::OperationEnded { kind, .. } | EventKind::OperationRefused { kind, .. } => kind.is_of_release(),
         _ => false,
     };
     let block = panel(context.theme(), "Events");
@@ -245,7 +242,7 @@ impl View for ReleasePage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let can_undo = context.cluster.observation.as_deref().and_then(Deployment::undo).is_some();
         let take_back = can_undo.then_some((KeyAction::TakeBack, "take back"));
-        [(KeyAction::Back, "back")]
+        [(KeyAction::Back, "back"), (KeyAction::NewRelease, "release")]
             .into_iter()
             .chain(take_back)
             .chain([(KeyAction::Page("events"), "events")])

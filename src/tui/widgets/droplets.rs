@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::plot::Plot;
 use super::{Period, RowSelection, Value, end_with, panel, scrollbar, value};
-use crate::cluster::{Busy, Health, Member, Metric, Oddity, Outliers, Scope, Unit, dollars, elapsed};
+use crate::cluster::{Busy, Health, Member, Metric, Oddity, Outliers, Role, Scope, Unit, dollars, elapsed};
 use crate::column::Column;
 use crate::scaling::Level;
 use crate::text::contains_ignoring_case;
@@ -158,6 +158,7 @@ impl<'a> DropletTable<'a> {
             Column::Age => age(elapsed(droplet.created_at, observed_at(context))).into(),
             Column::Price => droplet.size.price.map_or(UNKNOWN.to_owned(), |price| dollars(price.monthly)).into(),
             Column::Address => public_address(member).unwrap_or(UNKNOWN).to_owned().into(),
+            Column::Version => fit_name(version(member, context).as_deref().unwrap_or(UNKNOWN), width.into()).into(),
             Column::Note => Line::styled(self.note(member), context.theme().warning),
         }
     }
@@ -210,6 +211,7 @@ impl<'a> DropletTable<'a> {
             Column::Age => 4,
             Column::Address => 15,
             Column::Note => 24,
+            Column::Version => 17,
         };
         let mut columns = self.context.settings.columns.clone().unwrap_or_else(|| self.usual_columns(width));
         columns.retain(|column| *column != Column::Name);
@@ -224,6 +226,15 @@ impl<'a> DropletTable<'a> {
         let share = if share >= MIN_CHART_WIDTH { share } else { 0 };
         let extra = |column: &Column| if matches!(column, Column::Metric(_)) { share } else { 0 };
         columns.iter().map(|column| (*column, fixed(column) + extra(column))).collect()
+    }
+
+    /// Returns true if a release has left the droplets with different versions.
+    fn has_versions(&self) -> bool {
+        let Some(observation) = self.context.cluster.observation.as_ref().filter(|seen| seen.release.is_some()) else {
+            return false;
+        };
+        let mut images = observation.members.iter().filter(|m| m.role != Role::Guest).map(|m| observation.image_of(m));
+        images.next().is_some_and(|first| images.any(|image| image != first))
     }
 
     /// Returns the status, the metrics that decide about scaling, age and price.
@@ -249,7 +260,12 @@ impl<'a> DropletTable<'a> {
         metrics.truncate(room);
         let metrics = metrics.into_iter().map(Column::Metric);
         let note = (!self.outliers.is_empty()).then_some(Column::Note);
-        std::iter::once(Column::Status).chain(note).chain(metrics).chain([Column::Age, Column::Price]).collect()
+        std::iter::once(Column::Status)
+            .chain(self.has_versions().then_some(Column::Version))
+            .chain(note)
+            .chain(metrics)
+            .chain([Column::Age, Column::Price])
+            .collect()
     }
 }
 
@@ -274,6 +290,11 @@ fn chart_area(metric: Metric, column: Rect) -> Option<Rect> {
     let start = value_width(metric) + 1;
     let width = column.width.checked_sub(start).filter(|width| *width > 0)?;
     Some(Rect { x: column.x + start, width, ..column })
+}
+
+fn version(member: &Member, context: &Context) -> Option<String> {
+    let observation = context.cluster.observation.as_ref()?;
+    Some(observation.image_name(observation.image_of(member)?))
 }
 
 fn observed_at(context: &Context) -> Timestamp {
@@ -308,6 +329,7 @@ impl SortKey {
     fn new(member: &Member, column: Column, context: &Context, outliers: &Outliers) -> Self {
         match column {
             Column::Name => Self::Text(member.droplet.name.to_lowercase()),
+            Column::Version => Self::Text(version(member, context).unwrap_or_default()),
             Column::Role => Self::Text(member.role.word().to_owned()),
             Column::Address => Self::Address(public_address(member).and_then(|address| address.parse().ok())),
             // The worst first.
@@ -356,6 +378,7 @@ pub fn droplet_records(context: &Context) -> Records {
             Column::Price => json!(droplet.size.price.map(|price| price.monthly)),
             Column::Address => json!(public_address(member)),
             Column::Note => json!(table.note(member)),
+            Column::Version => json!(version(member, context)),
         };
         [json!(droplet.id), json!(droplet.name)].into_iter().chain(columns.iter().map(value)).collect()
     };

@@ -23,12 +23,30 @@ impl<C: Cloud> ClusterTask<'_, C> {
             return self.log_refusal(&operation, refusal);
         }
         self.inbox.has_requested_release |= is_deployment;
-        if self.operation.is_some() {
+        if self.operation.is_some() || (is_deployment && self.is_locked_by_others()) {
             self.state.queued = Some(operation);
-        } else if self.state.observation.as_ref().is_some_and(|observation| has_unfinished(observation)) {
+            self.needs_publish = true;
+        } else if !is_deployment
+            && self.state.observation.as_ref().is_some_and(|observation| has_unfinished(observation))
+        {
             self.state.queued = Some(operation);
             self.start(Operation::requested(Change::Recover));
         } else {
+            self.start(operation);
+        }
+    }
+
+    fn is_locked_by_others(&self) -> bool {
+        let lock = self.state.observation.as_ref().and_then(|observation| observation.lock());
+        lock.is_some_and(|lock| self.state.operation.as_ref().is_none_or(|own| own.nonce != lock.nonce))
+    }
+
+    /// Starts a release that has waited for the operation of another machine.
+    pub(super) fn run_queued(&mut self) {
+        if self.operation.is_none()
+            && !self.is_locked_by_others()
+            && let Some(operation) = self.state.queued.take()
+        {
             self.start(operation);
         }
     }
@@ -63,7 +81,10 @@ impl<C: Cloud> ClusterTask<'_, C> {
 
     fn start(&mut self, operation: Operation) {
         let (droplet, reason) = (operation.change.droplet(), operation.reason());
-        self.log(EventKind::OperationStarted { kind: operation.kind(), droplet, reason });
+        // The results of its steps tell the story of a release.
+        if !operation.kind().is_of_release() {
+            self.log(EventKind::OperationStarted { kind: operation.kind(), droplet, reason });
+        }
         let runner = self.runner.fork();
         let (shared, report) = (Arc::clone(&self.shared), Arc::clone(&self.reporter));
         // Not one of `jobs`, so that it continues if this task crashes.
@@ -93,7 +114,7 @@ impl<C: Cloud> ClusterTask<'_, C> {
                     }
                     self.log(EventKind::OperationEnded { kind: operation.kind, droplet: operation.droplet(), outcome });
                 }
-                let next = queued.take_if(|_| allows_next(&operation));
+                let next = queued.take_if(|next| next.kind().is_of_release() || allows_next(&operation));
                 was_refused = matches!(operation.outcome, Some(Outcome::Refused(_)));
                 self.handle_progress(operation);
                 if let Some(next) = next {

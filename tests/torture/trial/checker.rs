@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::{
-    Backoff, ClusterSpec, DETACHED_TAG, Lock, Marker, OperationTag, PROTECT_TAG, Release, elapsed, parse_releasing,
-    parse_replaces,
+    Backoff, ClusterSpec, DETACHED_TAG, Lock, OperationTag, PROTECT_TAG, ReleaseRecord, elapsed, parse_replaces,
 };
 use dropscale::policy::Policy;
 use dropscale::simulator::{Call, World};
@@ -29,6 +28,8 @@ pub(super) struct Seen {
     pub attached: bool,
     /// Whether it responds to requests. The load balancer notices this later.
     pub answers: bool,
+    /// Its price in dollars.
+    pub monthly: u32,
 }
 
 impl Seen {
@@ -58,7 +59,11 @@ pub struct Checker {
     /// The droplets that a person has asked a controller to change.
     pub requested: BTreeSet<u64>,
     pub(super) spec: ClusterSpec,
+    pub(super) configured: Policy,
+    /// With the limits that apply now.
     pub(super) policy: Policy,
+    /// How many droplets releases have created since the last request.
+    pub(super) replacements: usize,
     /// How long a controller may not know about other changes.
     grace: Duration,
     /// Whether the API can find new droplets immediately. Otherwise a controller may replace one that appears later.
@@ -74,7 +79,7 @@ pub struct Checker {
     /// When people last changed a droplet.
     pub(super) touched: BTreeMap<u64, Timestamp>,
     /// When someone else last changed the number of droplets.
-    disturbed: Timestamp,
+    pub(super) disturbed: Timestamp,
     /// Droplets that existed before and do not belong to the cluster.
     others: BTreeMap<u64, Seen>,
     /// The lock that each controller used.
@@ -83,13 +88,15 @@ pub struct Checker {
     unasked: BTreeSet<(u32, u64)>,
     broken: Option<String>,
     steps: VecDeque<String>,
-    tally: Tally,
+    pub(super) tally: Tally,
 }
 
 impl Checker {
     pub fn of(plan: &Plan, verbose: bool) -> Self {
         Self {
             spec: plan.spec.clone(),
+            configured: plan.policy.clone(),
+            replacements: 0,
             policy: plan.policy.clone(),
             grace: plan.scenario.consistency.list_lag + Duration::from_secs(15),
             are_new_found: plan.scenario.consistency.droplet_found_after.is_zero(),
@@ -147,7 +154,7 @@ impl Checker {
         self.unasked.retain(|(other, _)| *other != caller);
     }
 
-    fn step(&mut self, at: Timestamp, what: &str) {
+    pub(super) fn step(&mut self, at: Timestamp, what: &str) {
         let since = at.as_millisecond() - EPOCH * 1000;
         let line = format!("{:>6}.{:03}  {what}", since / 1000, since % 1000);
         for byte in line.bytes() {
@@ -212,6 +219,7 @@ impl Checker {
         let after = look_at(world);
         self.step(now, &format!("{:>7}  {} {}", call.caller, call.method, call.path));
         let before = std::mem::replace(&mut self.droplets, after);
+        self.follow_limits(now);
         let changes = |(id, is): (&u64, &Seen)| {
             let Some(was) = before.get(id) else { return false };
             // The load balancer checks a droplet that joins for a while before it calls it healthy.
@@ -244,6 +252,7 @@ impl Checker {
         }
         let made: Vec<_> = after.iter().filter(|(id, _)| !before.contains_key(id)).collect();
         faults.extend(self.check_made(call, &made, now));
+        faults.extend(made.first().and_then(|(_, new)| self.count_replacement(new)));
         for (id, seen) in &after {
             // A change that the load balancer rejects at first is retried.
             let is_known = !self.is_touched_within(*id, now, self.grace + self.spec.timing.attach);
@@ -366,8 +375,9 @@ impl Checker {
         }
         let has_extra = self.droplets.values().flat_map(|seen| &seen.tags).any(|tag| tag.ends_with(":extra"));
         let max = self.policy.max + usize::from(has_extra);
-        (count > max && self.is_calm(now) && self.are_new_found)
-            .then(|| format!("{count} droplets, more than the maximum of {max}"))
+        let (cost, limit) = (self.monthly_cost(), self.configured.max_monthly_cost.unwrap_or(u32::MAX));
+        ((count > max || cost > limit) && self.is_calm(now) && self.are_new_found)
+            .then(|| format!("{count} droplets for ${cost}, more than the maximum of {max} for ${limit}"))
     }
 
     /// The droplets that should get requests.
@@ -386,11 +396,9 @@ impl Checker {
     fn check_changed(&self, id: u64, was: &Seen, is: &Seen) -> Option<String> {
         let prefix = &self.spec.clone_prefix;
         let is_for_base = |tag: &str| {
-            Lock::parse(prefix, tag).is_some()
-                || Backoff::parse(prefix, tag).is_some()
-                || Marker::parse(prefix, tag).is_some()
-                || Release::parse(prefix, tag).is_some()
-                || parse_releasing(prefix, tag).is_some()
+            self.spec.is_base_tag(tag)
+                || ReleaseRecord::parse(prefix, tag).is_some()
+                || Backoff::parse(&format!("{prefix}_release"), tag).is_some()
         };
         let is_base = is.name == self.spec.base_droplet;
         let is_clone = self.ours.contains(&id) && !is_base;
@@ -398,7 +406,7 @@ impl Checker {
         let is_allowed = |tag: &str| match (is_base, is_clone) {
             // Deleted everywhere when the release needs it no longer.
             _ if parse_replaces(tag).is_some() => was.tags.contains(tag),
-            _ if is_requested && [PROTECT_TAG, DETACHED_TAG, BALANCER_TAG].contains(&tag) => true,
+            _ if is_requested && [PROTECT_TAG, DETACHED_TAG, BALANCER_TAG, "dropscale-retired"].contains(&tag) => true,
             (true, _) => is_for_base(tag),
             // A clone is protected while it is left to DigitalOcean.
             (_, true) if tag == PROTECT_TAG && is.tags.contains(tag) => is.is_pending(),
@@ -465,7 +473,7 @@ fn joins_by_tag(call: &Call) -> bool {
     call.method == "POST" && call.path == format!("/v2/tags/{BALANCER_TAG}/resources")
 }
 
-fn now_of(world: &World) -> Timestamp {
+pub(super) fn now_of(world: &World) -> Timestamp {
     Timestamp::from_millisecond(world.now_ms()).unwrap()
 }
 
@@ -484,7 +492,9 @@ pub(super) fn look_at(world: &World) -> BTreeMap<u64, Seen> {
                 .filter(|tag| !tag.starts_with("dropscale-seen:") && !tag.starts_with("dropscale-log:"))
                 .cloned()
                 .collect();
-            let seen = Seen { name: d.name.clone(), tags, status: d.status(), attached, answers };
+            #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "whole dollars")]
+            let monthly = d.size.price_monthly as u32;
+            let seen = Seen { name: d.name.clone(), tags, status: d.status(), attached, answers, monthly };
             (d.id, seen)
         })
         .collect()

@@ -7,12 +7,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use dropscale::cloud::Clock;
-use dropscale::cluster::{ClusterSpec, DropletId, Nonce, Version};
-use dropscale::observe::find_image;
+use dropscale::cluster::{ClusterSpec, DropletId, Nonce};
 use dropscale::policy::Policy;
-use dropscale::scaling::{Change, Deployment, Nonces, Operation, Selection};
-use dropscale::simulator::{Flaw, SimulatedCloud};
-use dropscale::worker::{ClusterSetup, Command, Controller, Evaluation, Handle, Setup, start};
+use dropscale::scaling::{Change, Nonces, Operation, Selection};
+use dropscale::simulator::SimulatedCloud;
+use dropscale::worker::{ClusterSetup, Command, Controller, Handle, Setup, start};
 use fastrand::Rng;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::sleep;
@@ -78,7 +77,7 @@ impl Trial {
         self.life(self.plan.next, NEXT).live().await;
     }
 
-    fn life(&self, actor: Actor, caller: u32) -> Living {
+    pub(super) fn life(&self, actor: Actor, caller: u32) -> Living {
         let rng = Rng::with_seed(self.plan.seed ^ (u64::from(caller) << 20));
         Living { trial: self.clone(), actor, caller, rng }
     }
@@ -95,6 +94,7 @@ impl Living {
             ActorKind::Timer => self.timer().await,
             ActorKind::Hand => self.hand().await,
             ActorKind::Earlier => self.earlier().await,
+            ActorKind::Releaser => Box::pin(self.releaser()).await,
             ActorKind::Old => self.old().await,
         }
     }
@@ -113,16 +113,16 @@ impl Living {
     }
 
     fn policy(&self) -> Arc<Policy> {
-        Arc::new(self.trial.plan.policy.clone())
+        Arc::new(lock(&self.trial.checker).configured.clone())
     }
 
     /// Nonces that contain the caller's number.
-    fn nonces(&self) -> Nonces {
+    pub(super) fn nonces(&self) -> Nonces {
         let (caller, count) = (u64::from(self.caller), AtomicU64::new(1));
         Arc::new(move || Nonce::new((caller << 32) | count.fetch_add(1, Ordering::Relaxed)))
     }
 
-    fn controller(&self, nonces: Nonces) -> Controller<SimulatedCloud> {
+    pub(super) fn controller(&self, nonces: Nonces) -> Controller<SimulatedCloud> {
         Controller::new(self.cloud(), self.spec(), self.policy(), &[], Duration::ZERO, nonces)
     }
 
@@ -195,32 +195,10 @@ impl Living {
         }
     }
 
-    /// Releases a version that may not work, or takes the last one back. The controllers that scale make the steps.
-    async fn release(&mut self, controller: &mut Controller<SimulatedCloud>) {
-        let Ok(Evaluation { observation, .. }) = controller.evaluate().await else { return };
-        let flaw = [Flaw::None, Flaw::Dead, Flaw::Errors][self.rng.usize(0..3)];
-        let deployment = if self.rng.u8(0..4) == 0 {
-            Deployment::undo(&observation)
-        } else {
-            let image = self.trial.world.with(|world| world.add_snapshot("next", flaw)).to_string();
-            let (found, size) = (find_image(&*self.cloud(), &image).await, "s-1vcpu-1gb");
-            let (Ok(Ok(image)), Some(current)) = (found, &observation.snapshot) else { return };
-            let in_use = Version { image: current.id, size: size.to_owned() };
-            Some(Deployment::start(&image, size, self.rng.bool(), in_use, &observation))
-        };
-        if let Some(deployment) = deployment {
-            let operation = Operation::requested(Change::Deploy(deployment));
-            controller.run(operation, Arc::new(|_| {}), pending()).await;
-        }
-    }
-
     /// Adds or removes up to four clones at a time, like a user or like autoscaling.
     async fn hand(&mut self) {
         let mut controller = self.controller(self.nonces());
         while !self.is_over() {
-            if self.rng.u8(0..4) == 0 {
-                self.release(&mut controller).await;
-            }
             let count = self.rng.usize(1..=4);
             let change = if self.rng.bool() { Change::Up(count) } else { Change::Down(Selection::Count(count)) };
             let is_automatic = self.rng.u8(0..3) == 0;

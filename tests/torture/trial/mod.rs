@@ -1,13 +1,15 @@
 //! One trial in virtual time, determined by its seed. `plan` chooses what happens, `chaos` lets requests fail and kills
-//! controllers, `controllers` runs dropscale, `old` imitates `scale.go`, `people` makes manual changes, and `checker` checks each
+//! controllers, `controllers` runs dropscale, `old` imitates `scale.go`, `people` makes manual changes, `releases` asks for versions, and `checker` checks each
 //! step.
 
+mod bounds;
 mod chaos;
 mod checker;
 mod controllers;
 mod old;
 mod people;
 mod plan;
+mod releases;
 mod settled;
 
 use std::fmt;
@@ -66,6 +68,10 @@ pub struct Tally {
     pub created: u64,
     /// Droplets that dropscale deleted.
     pub deleted: u64,
+    /// Requests for a version that ended with it in use.
+    pub released: u64,
+    /// Times that the advice for a blocked release was followed.
+    pub freed: u64,
     /// The longest time until everything was cleaned up after the last fault, in virtual seconds.
     pub settled_after_s: u64,
     /// A checksum of all steps.
@@ -83,6 +89,8 @@ impl Tally {
             by_hand: self.by_hand + other.by_hand,
             created: self.created + other.created,
             deleted: self.deleted + other.deleted,
+            released: self.released + other.released,
+            freed: self.freed + other.freed,
             settled_after_s: self.settled_after_s.max(other.settled_after_s),
             fingerprint: self.fingerprint ^ other.fingerprint,
         }
@@ -156,6 +164,7 @@ impl Trial {
             world.scale_load(0.05);
         });
         tokio::spawn(self.clone().come_next());
+        tokio::spawn(self.clone().follow_advice());
         let begin = Instant::now();
         let mut good = 0;
         loop {

@@ -26,6 +26,8 @@ pub enum ActorKind {
     Hand,
     /// `auto` of the second release, which knows no releases of new versions.
     Earlier,
+    /// `deploy`, and all that gets in its way.
+    Releaser,
     /// `scale.go`.
     Old,
 }
@@ -100,7 +102,7 @@ impl Plan {
         // Some trials have many faults, most a few, some none.
         let in_step = rng.u8(0..3) == 0;
         let faults_change = if rng.u8(0..5) == 0 { 0.0 } else { rng.f64().powi(2) * 0.4 };
-        Self {
+        let plan = Self {
             seed,
             pace,
             settings,
@@ -122,7 +124,20 @@ impl Plan {
                 fuse: None,
                 rest: Duration::ZERO,
             },
+        };
+        if rng.bool() { plan.with_releases(&mut rng) } else { plan }
+    }
+
+    /// Adds a person who releases versions, and time for several of them.
+    fn with_releases(mut self, rng: &mut Rng) -> Self {
+        let fuse = rng.bool().then(|| rng.u64(50..=1500));
+        self.actors.push(Actor { kind: ActorKind::Releaser, skew_s: skew(rng), fuse, ..self.actors[0] });
+        self.chaos *= 3;
+        self.policy.max_monthly_cost = (rng.u8(0..3) == 0).then(|| rng.u32(24..=80));
+        if rng.u8(0..4) == 0 {
+            self.spec.clone.fallback_sizes = vec![self.scenario.cluster.size.clone()];
         }
+        self
     }
 
     /// Adds all droplets of the cluster to a load balancer that selects by its own tag.
@@ -136,13 +151,16 @@ impl Plan {
     }
 
     /// How long cleaning up may take after the last fault: a lock must expire, an unfinished operation is tried once more and then
-    /// undone, and unused tags are deleted once an hour.
+    /// undone, and unused tags are deleted once an hour. A release may have to replace every clone.
     pub fn cleanup_timeout(&self) -> Duration {
         let timing = &self.spec.timing;
+        let has_releases = self.actors.iter().any(|actor| actor.kind == ActorKind::Releaser);
+        let replaced = if has_releases { self.policy.max + 2 } else { 0 };
         timing.longest_operation() * 5
             + timing.backoff_max * 3
             + Duration::from_secs(3600)
             + self.scenario.boot.time * 2
+            + (timing.longest_operation() + self.scenario.boot.time) * u32::try_from(replaced).unwrap()
     }
 }
 

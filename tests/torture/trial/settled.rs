@@ -1,9 +1,10 @@
 //! The expected final state: nothing is unfinished, no operation tag remains, and every clone serves unless a person changed it.
 
-use dropscale::cluster::{OperationTag, PROTECT_TAG};
+use dropscale::cluster::{OperationTag, PROTECT_TAG, Release};
 use dropscale::simulator::World;
 
-use super::checker::{Checker, Seen, is_operation_tag, look_at};
+use super::checker::{Checker, Seen, is_operation_tag, look_at, now_of};
+use super::releases::SIZES;
 
 /// DigitalOcean may take this long to create a droplet.
 const LONGEST_CREATION_S: i64 = 3600;
@@ -12,6 +13,7 @@ impl Checker {
     /// Returns what is wrong, if anything.
     pub fn check_settled(&mut self, world: &World) -> Result<(), String> {
         self.droplets = look_at(world);
+        self.follow_limits(now_of(world));
         let is_being_created = |seen: &Seen| {
             let adding = seen.tags.iter().find_map(|tag| OperationTag::parse_adding(tag));
             let since_s = adding.map(|operation| world.now_ms() / 1000 - operation.at.as_second());
@@ -22,11 +24,10 @@ impl Checker {
         for (id, seen) in ours.filter(|(_, seen)| !is_being_created(seen)) {
             self.check_clone(*id, seen).map_err(|why| format!("{} (droplet {id}) {why}: {seen:?}", seen.name))?;
         }
-        self.check_count(world.droplets().count() >= world.scenario().account.droplet_limit)?;
+        self.check_count(world)?;
         let is_used = |tag: &str| self.droplets.values().any(|d| d.tags.contains(tag));
         let is_stray = |tag: &str| tag.starts_with("dropscale:claim:") || (is_operation_tag(tag) && !is_used(tag));
-        let is_releasing = world.tags().into_iter().any(|(tag, _)| tag.starts_with("dropscale:releasing:"));
-        if is_releasing && self.members().count() < self.policy.max {
+        if self.droplets.values().flat_map(|seen| &seen.tags).any(|tag| tag.starts_with("dropscale:deploying:")) {
             return Err("a release has not ended".to_owned());
         }
         match world.tags().into_iter().find(|(tag, _)| is_stray(tag)) {
@@ -46,7 +47,22 @@ impl Checker {
         Ok(())
     }
 
-    fn check_count(&self, account_is_full: bool) -> Result<(), String> {
+    /// Returns true if the account, the spending limit and the snapshot in use allow another clone.
+    fn can_add(&self, world: &World) -> bool {
+        let tags = self.droplets.values().flat_map(|seen| &seen.tags);
+        let in_use =
+            tags.filter_map(|tag| Release::parse(&self.spec.clone_prefix, tag)).max().map(|release| release.in_use);
+        let has_image = world
+            .images()
+            .iter()
+            .any(|image| in_use.as_ref().map_or(image.name == self.spec.snapshot, |v| v.image == image.id));
+        let price =
+            SIZES.iter().find(|(slug, _)| in_use.as_ref().is_none_or(|version| version.size == *slug)).unwrap().1;
+        let is_affordable = self.policy.max_monthly_cost.is_none_or(|limit| self.monthly_cost() + price <= limit);
+        has_image && is_affordable && world.droplets().count() < world.scenario().account.droplet_limit
+    }
+
+    fn check_count(&self, world: &World) -> Result<(), String> {
         let (min, max) = (self.policy.min, self.policy.max);
         let serving = self.in_rotation(&self.droplets).filter(|d| d.answers).count();
         let describe = || self.droplets.values().filter(|d| d.tags.contains(&self.spec.tag)).collect::<Vec<_>>();
@@ -58,7 +74,7 @@ impl Checker {
         if clones.len() + 1 > max && is_removable && serving > min {
             return Err(format!("there are {} clones, more than the maximum: {:?}", clones.len(), describe()));
         }
-        if serving < min && !account_is_full && self.members().count() < max {
+        if serving < min && self.can_add(world) && self.members().count() < max {
             return Err(format!("{serving} droplets serve, fewer than the minimum: {:?}", describe()));
         }
         Ok(())

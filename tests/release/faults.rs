@@ -4,19 +4,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use dropscale::cloud::Clock;
-use dropscale::cluster::{Metric, Observation, Problem, ReleaseState, Timing, Version, elapsed};
+use dropscale::cluster::{Observation, Problem, ReleaseState, Version};
 use dropscale::observe::find_image;
-use dropscale::policy::next_release_step;
-use dropscale::scaling::{Change, Deployment, OperationState, Outcome, has_unfinished};
+use dropscale::scaling::{Change, Deployment, Outcome};
 use dropscale::simulator::{ApiFault, Flaw, World};
 use tokio::time::sleep;
 
-use super::bench::Bench;
-use super::faults::faults;
+use super::driver::cluster;
+use crate::scaling::bench::Bench;
+use crate::scaling::faults::faults;
 
-const SETTINGS: &str = "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }\n\
-                        cluster = { clones = 2 }";
 const SIZE: &str = "s-1vcpu-1gb";
 
 /// How many droplets answer requests.
@@ -40,23 +37,6 @@ async fn look(bench: &Bench) -> Option<Observation> {
     bench.observer(&bench.cloud(2)).read_with_health().await.ok()
 }
 
-/// Does what every controller does, until the release has ended.
-async fn follow(bench: &Bench) -> Vec<OperationState> {
-    let mut operations = Vec::new();
-    for _ in 0..400 {
-        sleep(Duration::from_secs(10)).await;
-        let Some(seen) = look(bench).await else { continue };
-        if has_unfinished(&seen) {
-            operations.push(bench.run(Change::Recover).await);
-        } else if next_release_step(&seen, &bench.spec).is_none() {
-            return operations;
-        } else if seen.lock().is_none() {
-            operations.push(bench.run(Change::Replace).await);
-        }
-    }
-    unreachable!("{operations:#?}");
-}
-
 fn images(bench: &Bench) -> Vec<u64> {
     bench.world.with(|world| world.droplets().filter(|d| d.name.starts_with("web0")).map(|d| d.image).collect())
 }
@@ -67,7 +47,7 @@ fn check(bench: &Bench, seen: &Observation, state: ReleaseState, image: u64, con
     assert_eq!((release.state, release.in_use.image), (state, image), "{context}");
     assert_eq!(images(bench), [image; 2], "{context}");
     let left = bench.world.with(|world| {
-        let is_temporary = |tag: &str| tag.starts_with("dropscale:releasing") || tag.starts_with("dropscale-replaces");
+        let is_temporary = |tag: &str| tag.starts_with("dropscale:deploying") || tag.starts_with("dropscale-replaces");
         let used = world.droplets().flat_map(|droplet| droplet.tags.clone());
         used.filter(|tag| is_temporary(tag)).collect::<Vec<String>>()
     });
@@ -75,7 +55,7 @@ fn check(bench: &Bench, seen: &Observation, state: ReleaseState, image: u64, con
 }
 
 /// Remembers the smallest number of serving and the largest number of existing droplets from now on.
-fn watch(bench: &Bench) -> Arc<(AtomicUsize, AtomicUsize)> {
+pub fn watch(bench: &Bench) -> Arc<(AtomicUsize, AtomicUsize)> {
     let extremes = Arc::new((AtomicUsize::new(usize::MAX), AtomicUsize::new(0)));
     let seen = Arc::clone(&extremes);
     bench.world.with(|world| {
@@ -89,12 +69,12 @@ fn watch(bench: &Bench) -> Arc<(AtomicUsize, AtomicUsize)> {
 
 #[tokio::test(start_paused = true)]
 async fn a_version_that_works_replaces_all_clones() {
-    let bench = Bench::new(SETTINGS);
+    let bench = cluster(2, "");
     let (deploy, new) = release(&bench, Flaw::None).await;
     let extremes = watch(&bench);
     let started = bench.run(deploy).await;
     assert!(started.outcome.as_ref().is_some_and(Outcome::is_done), "{started:#?}");
-    follow(&bench).await;
+    bench.serve().await;
     check(&bench, &look(&bench).await.unwrap(), ReleaseState::Accepted, new, "works");
     let extremes = (extremes.0.load(Ordering::Relaxed), extremes.1.load(Ordering::Relaxed));
     assert_eq!(extremes, (3, 4), "always as many serving as before, and one more at a time");
@@ -107,13 +87,13 @@ async fn a_version_that_works_replaces_all_clones() {
 #[tokio::test(start_paused = true)]
 async fn a_version_that_does_not_work_is_removed_again() {
     for flaw in [Flaw::Dead, Flaw::Errors] {
-        let bench = Bench::new(SETTINGS);
+        let bench = cluster(2, "");
         let (deploy, new) = release(&bench, flaw).await;
         let old = images(&bench)[0];
         assert_ne!(old, new);
         let extremes = watch(&bench);
         bench.run(deploy).await;
-        let steps = follow(&bench).await;
+        let steps = bench.serve().await;
         check(&bench, &look(&bench).await.unwrap(), ReleaseState::Rejected, old, &format!("{flaw:?}: {steps:#?}"));
         assert_eq!(extremes.0.load(Ordering::Relaxed), 3, "{flaw:?}");
         assert_eq!(bench.creates(), 1, "{flaw:?}: one droplet was enough to find out");
@@ -122,25 +102,25 @@ async fn a_version_that_does_not_work_is_removed_again() {
 
 #[tokio::test(start_paused = true)]
 async fn a_release_can_be_taken_back_long_after_it() {
-    let bench = Bench::new(SETTINGS);
+    let bench = cluster(2, "");
     let (deploy, _) = release(&bench, Flaw::None).await;
     let old = images(&bench)[0];
     bench.run(deploy).await;
-    follow(&bench).await;
+    bench.serve().await;
     sleep(Duration::from_secs(100_000)).await;
     let undo = Deployment::undo(&look(&bench).await.unwrap()).unwrap();
     bench.run(Change::Deploy(undo)).await;
-    follow(&bench).await;
+    bench.serve().await;
     check(&bench, &look(&bench).await.unwrap(), ReleaseState::Rejected, old, "taken back");
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_version_before_is_used_if_the_snapshot_of_the_last_one_was_deleted() {
-    let bench = Bench::new(SETTINGS);
+    let bench = cluster(2, "");
     let (deploy, new) = release(&bench, Flaw::None).await;
     let old = images(&bench)[0];
     bench.run(deploy).await;
-    follow(&bench).await;
+    bench.serve().await;
     let newer = bench.world.with(|world| world.add_snapshot("web-snapshot", Flaw::None));
     let offer = Problem::NotReleased { name: "web-snapshot".to_owned(), newest: newer };
     assert_eq!(look(&bench).await.unwrap().problems, [offer], "it is offered, not used");
@@ -154,7 +134,7 @@ async fn the_version_before_is_used_if_the_snapshot_of_the_last_one_was_deleted(
 }
 
 /// Runs the work and kills it at its change with this number: before it takes effect, or after that. Returns false if it ended earlier.
-async fn kill_at(bench: &Bench, number: usize, done_before: bool, work: impl Future<Output = ()>) -> bool {
+pub async fn kill_at(bench: &Bench, number: usize, done_before: bool, work: impl Future<Output = ()>) -> bool {
     let (kill, mut killed) = tokio::sync::watch::channel(false);
     let mut changes = 0;
     bench.world.with(|world| {
@@ -180,18 +160,18 @@ async fn two_machines_are_killed(step: usize) {
         for first in (1..).step_by(step) {
             let mut was_first_killed = true;
             for second in (1 + first % step..).step_by(step) {
-                let bench = Bench::new(SETTINGS);
+                let bench = cluster(2, "");
                 let (deploy, new) = release(&bench, flaw).await;
                 let old = images(&bench)[0];
                 let extremes = watch(&bench);
                 let start = async {
                     bench.run(deploy).await;
-                    follow(&bench).await;
+                    bench.serve().await;
                 };
                 was_first_killed = kill_at(&bench, first, second % 2 == 0, start).await;
-                let continued = async { drop(follow(&bench).await) };
+                let continued = async { drop(bench.serve().await) };
                 let was_second_killed = kill_at(&bench, second, first % 2 == 0, continued).await;
-                follow(&bench).await;
+                bench.serve().await;
                 let (seen, context) = (look(&bench).await.unwrap(), format!("{flaw:?}, changes {first} and {second}"));
                 if seen.release.is_some() {
                     let image = if state == ReleaseState::Accepted { new } else { old };
@@ -222,59 +202,18 @@ async fn any_two_machines_of_a_release_can_be_killed() {
     two_machines_are_killed(1).await;
 }
 
-/// Prints what releases cost: `cargo test --test main -- --ignored --nocapture what_a_release_costs`
-#[tokio::test(start_paused = true)]
-#[ignore = "a measurement"]
-async fn what_a_release_costs() {
-    println!("| clones | time | requests | changes | extra droplet-hours |\n|---|---|---|---|---|");
-    for clones in [1_u32, 10, 100] {
-        let mut bench = Bench::new(&format!(
-            "cluster = {{ clones = {clones} }}\nload_balancer = {{ tag = \"web\" }}\naccount = {{ droplet_limit = 200 }}"
-        ));
-        Arc::make_mut(&mut bench.spec).timing = Timing::default();
-        let policy = Arc::make_mut(&mut bench.policy);
-        (policy.max, policy.scale_up, policy.scale_down) = (200, [(Metric::Load, 90.0)].into(), [].into());
-        let (deploy, new) = release(&bench, Flaw::None).await;
-        let (calls, changes, started_at) = (bench.calls(), bench.mutations().len(), bench.clock.now());
-        let extra = Arc::new(Mutex::new((started_at.as_millisecond(), 0.0)));
-        let (shared, usual) = (Arc::clone(&extra), bench.world.with(|world| world.droplets().count()));
-        bench.world.with(|world| {
-            world.after_each_call(move |_, world| {
-                let mut extra = shared.lock().unwrap();
-                let more = world.droplets().count().saturating_sub(usual);
-                extra.1 += (world.now_ms() - extra.0) as f64 / 3_600_000.0 * more as f64;
-                extra.0 = world.now_ms();
-            });
-        });
-        bench.run(deploy).await;
-        let mut controller = bench.controller();
-        loop {
-            sleep(bench.spec.timing.poll).await;
-            let evaluation = controller.evaluate().await.unwrap();
-            if evaluation.observation.releasing.is_none() {
-                break;
-            }
-            controller.act(&evaluation, Arc::new(|_| {}), std::future::pending()).await;
-        }
-        assert!(images(&bench).iter().all(|image| *image == new));
-        let (calls, changes) = (bench.calls() - calls, bench.mutations().len() - changes);
-        let time = elapsed(started_at, bench.clock.now());
-        println!("| {clones} | {} min | {calls} | {changes} | {:.2} |", time.as_secs() / 60, extra.lock().unwrap().1);
-    }
-}
-
 /// Kills the release at each change, before or after it has taken effect. Another machine continues.
 #[tokio::test(start_paused = true)]
 async fn a_release_that_is_killed_at_any_change_is_continued() {
     for (flaw, state) in [(Flaw::None, ReleaseState::Accepted), (Flaw::Errors, ReleaseState::Rejected)] {
         for (number, done_before) in (1..).flat_map(|number| [(number, false), (number, true)]) {
-            let bench = Bench::new(SETTINGS);
+            let bench = cluster(2, "");
             let (deploy, new) = release(&bench, flaw).await;
             let old = images(&bench)[0];
             let extremes = watch(&bench);
             let start = async {
                 bench.run(deploy).await;
-                follow(&bench).await;
+                bench.serve().await;
             };
             let was_killed = kill_at(&bench, number, done_before, start).await;
             if !was_killed {
@@ -282,7 +221,7 @@ async fn a_release_that_is_killed_at_any_change_is_continued() {
                 break;
             }
             let context = format!("{flaw:?}, change {number}, done before: {done_before}");
-            follow(&bench).await;
+            bench.serve().await;
             let seen = look(&bench).await.unwrap();
             // If it was killed before the release was written, nothing has happened.
             if seen.release.is_none() {
@@ -303,7 +242,7 @@ async fn every_change_fails(step: usize) {
         for number in (1..).step_by(step) {
             let mut has_failed = false;
             for fault in faults() {
-                let bench = Bench::new(SETTINGS);
+                let bench = cluster(2, "");
                 let (deploy, new) = release(&bench, flaw).await;
                 let old = images(&bench)[0];
                 let extremes = watch(&bench);
@@ -326,7 +265,7 @@ async fn every_change_fails(step: usize) {
                         break;
                     }
                 }
-                follow(&bench).await;
+                bench.serve().await;
                 let failed = failed.lock().unwrap().clone();
                 has_failed |= failed.is_some();
                 let context = format!("{flaw:?}, change {number} ({failed:?}): {fault:?}");

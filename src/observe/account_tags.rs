@@ -1,0 +1,75 @@
+//! The account's tags that no droplet has: the history of releases, and what the base droplet has lost. They are read when the state on
+//! the base droplet changes, and otherwise rarely.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tokio::time::timeout;
+
+use super::resolve::CACHE_DURATION;
+use crate::cloud::{Cloud, CloudError};
+use crate::cluster::{ClusterSpec, Droplet, Pause, Release, ReleaseRecord, TemporaryLimits, elapsed, parse_releasing};
+
+const TIMEOUT: Duration = Duration::from_secs(4);
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone, Default)]
+pub struct AccountTags {
+    tried_at: Option<Timestamp>,
+    is_known: bool,
+    /// The state on the droplets at that time.
+    attached: BTreeSet<String>,
+    unused: Arc<[String]>,
+}
+
+impl AccountTags {
+    pub fn is_due(&self, now: Timestamp) -> bool {
+        self.tried_at.is_none_or(|at| elapsed(at, now) >= if self.is_known { CACHE_DURATION } else { RETRY_INTERVAL })
+    }
+
+    pub fn expire(&mut self) {
+        self.tried_at = None;
+    }
+
+    pub fn is_known(&self) -> bool {
+        self.is_known
+    }
+
+    /// Reads them unless that would delay a refresh. They are unknown after a failure.
+    pub async fn try_read(&mut self, cloud: &impl Cloud, spec: &ClusterSpec) {
+        let result = timeout(TIMEOUT, self.read(cloud, spec)).await;
+        if !self.is_known {
+            tracing::debug!(?result, "cannot list the account's tags");
+        }
+    }
+
+    pub async fn read(&mut self, cloud: &impl Cloud, spec: &ClusterSpec) -> Result<(), CloudError> {
+        (self.tried_at, self.is_known) = (Some(cloud.clock().now()), false);
+        let unused = cloud.tags().await?.into_iter().filter(|tag| tag.droplets == 0).map(|tag| tag.name);
+        self.unused = unused.filter(|tag| is_state(tag, spec)).collect();
+        self.is_known = true;
+        Ok(())
+    }
+
+    /// Remembers the state on these droplets. Returns true if it has changed.
+    pub fn compare(&mut self, droplets: &[Droplet], spec: &ClusterSpec) -> bool {
+        let tags = droplets.iter().flat_map(|droplet| &droplet.tags).filter(|tag| is_state(tag, spec));
+        std::mem::replace(&mut self.attached, tags.cloned().collect()) != self.attached
+    }
+
+    /// The tags that no droplet has. Empty if they could not be read.
+    pub fn unused(&self) -> Vec<String> {
+        self.unused.iter().filter(|tag| self.is_known && !self.attached.contains(*tag)).cloned().collect()
+    }
+}
+
+fn is_state(tag: &str, spec: &ClusterSpec) -> bool {
+    let prefix = &spec.clone_prefix;
+    Release::parse(prefix, tag).is_some()
+        || ReleaseRecord::parse(prefix, tag).is_some()
+        || parse_releasing(prefix, tag).is_some()
+        || Pause::parse(prefix, tag).is_some()
+        || TemporaryLimits::parse(prefix, tag).is_some()
+}

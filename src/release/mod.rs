@@ -1,0 +1,25 @@
+//! Releases a version to all clones. Pure functions without I/O or clock: `scaling` carries the steps out, and `worker` drives them.
+//!
+//! `request` checks what a person asks for, before anything is written. `step` is the state machine, `rollout` knows which droplets it
+//! has to replace, and `verdict` judges the new ones. `blockage` finds the way out where it cannot go on, and `progress` has the words.
+
+mod batches;
+mod blockage;
+pub(crate) mod moved;
+mod progress;
+mod request;
+mod rollout;
+mod step;
+mod verdict;
+
+pub(crate) use batches::{release_batches, release_step_duration};
+pub use blockage::Blockage;
+pub(crate) use blockage::deploy_command;
+pub use progress::ReleaseProgress;
+pub(crate) use progress::{PastRelease, describe_end, droplet_names, unused_snapshots};
+pub use request::Deployment;
+pub(crate) use request::ReleaseStart;
+pub(crate) use rollout::{Rollout, is_replaceable};
+pub(crate) use step::next_step;
+pub use step::{NextStep, StepAction, Waiting};
+pub(crate) use verdict::differences;

@@ -1,0 +1,61 @@
+//! Keeps the work on many clones within the request limits: one request serves all of them, and a release leaves room for scaling.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::run::lock;
+use super::work::DropletWork;
+use crate::cloud::{Cloud, CloudError, Usage};
+use crate::cluster::{Droplet, DropletId, LoadBalancer};
+use crate::observe::health::{self, Checked};
+
+/// An operation on more clones is a batch.
+const FEW_CLONES: usize = 3;
+
+/// How many times `step_poll` passes between the starts of two clones of a release. Each takes about 20 requests, and 250 are allowed in a minute.
+const STAGGER_STEPS: u32 = 2;
+
+impl<C: Cloud> DropletWork<'_, C> {
+    fn is_in_batch(&self) -> bool {
+        lock(&self.run.state).clones.len() > FEW_CLONES
+    }
+
+    /// Waits for the turn of this clone in a large step of a release.
+    pub async fn wait_for_turn(&self) {
+        if self.run.is_release() && self.index > FEW_CLONES {
+            let is_busy = |usage: Usage| usage.minute_left < usage.minute_limit / 2;
+            let _turn = self.run.turn.lock().await;
+            let deadline = Instant::now() + self.run.spec.timing.poll;
+            while is_busy(self.run.cloud.usage()) && Instant::now() < deadline {
+                sleep(self.run.spec.timing.step_poll).await;
+            }
+            sleep(self.run.spec.timing.step_poll * STAGGER_STEPS).await;
+        }
+    }
+
+    /// How old an observation may be that another clone has read. A release decides for all of its clones together.
+    pub fn shared_age(&self) -> Duration {
+        if self.run.is_release() && self.is_in_batch() { self.run.spec.timing.poll } else { Duration::ZERO }
+    }
+
+    /// Returns the health of these droplets. The clones of a batch share a response that is younger than `max_age`.
+    pub async fn read_health(
+        &self,
+        balancer: &LoadBalancer,
+        droplets: &[&Droplet],
+        max_age: Duration,
+    ) -> Result<BTreeMap<DropletId, Checked>, CloudError> {
+        let (cloud, step) = (&*self.run.cloud, self.run.spec.timing.metrics_step);
+        if !self.is_in_batch() {
+            return health::fetch(cloud, &balancer.id, droplets, step).await;
+        }
+        let mut shared = self.run.health_checks.lock().await;
+        let (_, response) = match shared.take().filter(|(at, _)| at.elapsed() < max_age) {
+            Some(recent) => shared.insert(recent),
+            None => shared.insert((Instant::now(), health::request(cloud, &balancer.id, step).await?)),
+        };
+        Ok(health::latest(response, droplets, cloud.clock().now(), step))
+    }
+}

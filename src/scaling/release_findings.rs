@@ -1,0 +1,134 @@
+//! What is wrong with the versions of a cluster, and with the state on its base droplet.
+
+use std::time::Duration;
+
+use super::{FindingKind, Level};
+use crate::cluster::{ClusterSpec, Observation, Role, elapsed, format_time_left};
+use crate::policy::{Limits, Policy};
+use crate::release::{Blockage, NextStep, Rollout, deploy_command, next_step};
+
+/// A problem with a release, or with state that the base droplet has lost.
+#[derive(Debug, Clone, PartialEq)]
+#[expect(missing_docs, reason = "`what` says what each variant means")]
+pub enum ReleaseFinding {
+    Blocked(Blockage),
+    BaseServesRejected { base: String, version: String, command: String },
+    NotServed { version: String, command: String },
+    TagsLost,
+    VersionLost { version: String, command: String, configured: Option<String> },
+    PauseLost { remaining: Duration },
+    LimitsLost { limits: Limits },
+}
+
+/// Finds these problems, and a running release.
+pub(super) fn check(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<FindingKind> {
+    let step = match next_step(observation, spec, policy, None) {
+        NextStep::Blocked(blockage) if observation.releasing.is_some() => Some(ReleaseFinding::Blocked(blockage)),
+        NextStep::Ended => check_served(observation, spec),
+        _ => None,
+    };
+    let running = Rollout::running(observation, spec, policy).map(|rollout| {
+        let clones = || observation.members.iter().filter(|member| member.role == Role::Clone);
+        let new = clones().filter(|clone| rollout.has_target(clone)).count();
+        FindingKind::Releasing { snapshot: observation.version_name(rollout.target()), new, all: clones().count() }
+    });
+    step.into_iter().chain(check_lost(observation)).map(FindingKind::Release).chain(running).collect()
+}
+
+/// Checks what users get from a base droplet with another version.
+pub(super) fn check_served(observation: &Observation, spec: &ClusterSpec) -> Option<ReleaseFinding> {
+    let (base, record) = (observation.outdated_base()?.droplet.name.clone(), observation.release_record()?);
+    let in_use = observation.release.as_ref()?.in_use.image;
+    let command = deploy_command(in_use, observation);
+    if record.has_failed() && observation.base_image() == Some(record.version.image) {
+        return Some(ReleaseFinding::BaseServesRejected {
+            base,
+            version: observation.image_name(record.version.image),
+            command,
+        });
+    }
+    observation
+        .kept_clone(spec)
+        .is_none()
+        .then(|| ReleaseFinding::NotServed { version: observation.image_name(in_use), command })
+}
+
+fn check_lost(observation: &Observation) -> impl Iterator<Item = ReleaseFinding> {
+    let lost = &observation.lost;
+    let version = lost.version.as_ref().map(|version| ReleaseFinding::VersionLost {
+        version: observation.image_name(version.image),
+        command: match observation.image(version.image) {
+            Some(image) => format!("{} --size {}", deploy_command(image.id, observation), version.size),
+            None => "dropscale deploy".to_owned(),
+        },
+        configured: observation.snapshot.as_ref().map(|image| deploy_command(image.id, observation)),
+    });
+    let pause = lost.pauses.iter().max().filter(|_| observation.pause().is_none());
+    let limits = lost.limits.last().filter(|_| observation.temporary_limits().is_none());
+    let found = [
+        (!lost.restorable.is_empty()).then_some(ReleaseFinding::TagsLost),
+        version,
+        pause.map(|pause| ReleaseFinding::PauseLost { remaining: elapsed(observation.at, pause.until) }),
+        limits.map(|limits| ReleaseFinding::LimitsLost { limits: Limits { min: limits.min, max: limits.max } }),
+    ];
+    found.into_iter().flatten()
+}
+
+impl ReleaseFinding {
+    pub(super) fn level(&self) -> Level {
+        match self {
+            Self::Blocked(_) | Self::BaseServesRejected { .. } | Self::VersionLost { .. } => Level::Error,
+            _ => Level::Warning,
+        }
+    }
+
+    pub(super) fn what(&self) -> String {
+        match self {
+            Self::Blocked(blockage) => format!("the release is blocked ({})", blockage.refusal),
+            Self::BaseServesRejected { base, version, .. } => {
+                format!("{base} still serves {version}, which was rejected")
+            }
+            Self::NotServed { version, .. } => format!("no droplet serves {version}, the version in use"),
+            Self::TagsLost => "the base droplet has lost the tags of the release".to_owned(),
+            Self::VersionLost { version, .. } => {
+                format!("the base droplet has lost the release of {version}, and no clone runs it")
+            }
+            Self::PauseLost { remaining } => {
+                format!("the base droplet has lost a pause of another {}", format_time_left(*remaining))
+            }
+            Self::LimitsLost { limits } => format!("the base droplet has lost temporary limits ({limits})"),
+        }
+    }
+
+    pub(super) fn consequence(&self) -> &'static str {
+        match self {
+            Self::Blocked(_) => "Droplets may run different versions until it ends.",
+            Self::BaseServesRejected { .. } => "Its share of the requests may fail.",
+            Self::NotServed { .. } => "Users get the version of the base droplet.",
+            Self::VersionLost { .. } => "New droplets run the configured snapshot.",
+            _ => "Terraform removes tags unless the droplet has `ignore_changes = [tags]`.",
+        }
+    }
+
+    pub(super) fn solution(&self) -> String {
+        match self {
+            Self::Blocked(blockage) => blockage.way_out(),
+            Self::BaseServesRejected { command, .. } => {
+                format!("correct it and run `dropscale deploy`, or replace it with `{command} --retire-base`")
+            }
+            Self::NotServed { command, .. } => format!("add a clone with `{command}`"),
+            Self::TagsLost => "the next operation puts them back, and so does `dropscale doctor --fix`".to_owned(),
+            Self::VersionLost { command, configured, .. } => {
+                let keep = configured.as_ref().map(|command| format!(", or keep the configured one with `{command}`"));
+                format!("release it again with `{command}`{}", keep.unwrap_or_default())
+            }
+            Self::PauseLost { remaining } => {
+                format!(
+                    "run `dropscale pause {}m`, or forget it with `dropscale resume`",
+                    remaining.as_secs().div_ceil(60)
+                )
+            }
+            Self::LimitsLost { .. } => "set them again, or forget them with `dropscale limits --end`".to_owned(),
+        }
+    }
+}

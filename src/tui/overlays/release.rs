@@ -1,0 +1,110 @@
+//! Starts a release, or takes it back: the list of snapshots, and the options that the cluster calls for.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use ratatui::Frame;
+use ratatui::layout::Rect;
+use tui_input::InputRequest;
+
+use super::{Confirm, List, ListEntry, Question};
+use crate::cluster::{Image, elapsed};
+use crate::keymap::{KeyAction, KeyContext};
+use crate::scaling::{Change, Deployment, Level};
+use crate::tui::format::age;
+use crate::tui::view::{Context, Effect, Hint, Target, View};
+use crate::worker::ClusterState;
+
+/// Asks whether to go back to the previous version.
+pub fn take_back(context: &Context) -> Vec<Effect> {
+    match context.cluster.observation.as_deref().and_then(Deployment::undo) {
+        Some(undo) => choose_options(undo, context.cluster),
+        None => vec![Effect::Toast(Level::Info, "There is no release to take back".to_owned())],
+    }
+}
+
+fn confirm(deployment: Deployment) -> Vec<Effect> {
+    vec![Effect::Show(Box::new(Confirm::new(Question::Change(Change::Deploy(deployment)))))]
+}
+
+/// Offers what `--extra` and `--retire-base` do where that makes a difference, and then asks for confirmation.
+fn choose_options(deployment: Deployment, cluster: &ClusterState) -> Vec<Effect> {
+    let ClusterState { observation: Some(observation), spec, policy, .. } = cluster else { return confirm(deployment) };
+    let entry = |label, deployment: Deployment| ListEntry::new(label, "", move || confirm(deployment.clone()));
+    let is_possible = |deployment: &Deployment| deployment.check(observation, spec, policy).is_ok();
+    let extra = deployment.clone().with_options(true, None);
+    let list = if !is_possible(&deployment) && is_possible(&extra) {
+        List::new("The maximum is reached", vec![entry("Allow one more droplet during the release", extra)])
+    } else if let Some(retiring) = deployment.with_retirement(observation, spec, policy) {
+        let entries = vec![entry("Let it go on serving", deployment), entry("Let a clone take its place", retiring)];
+        List::new("The base droplet runs another version", entries)
+    } else {
+        return confirm(deployment);
+    };
+    vec![Effect::Show(Box::new(list))]
+}
+
+/// The account's snapshots, the newest first.
+pub struct SnapshotList {
+    snapshots: Option<Arc<[Image]>>,
+    list: List,
+}
+
+impl SnapshotList {
+    pub fn new(context: &Context) -> Self {
+        let (mut entries, cluster) = (Vec::new(), Arc::new(context.cluster.clone()));
+        if let Some(observation) = &context.cluster.observation {
+            let mut images: Vec<&Image> = observation.snapshots.iter().collect();
+            images.sort_by_key(|image| Reverse((image.created_at, image.id)));
+            entries.extend(images.into_iter().map(|image| {
+                let details = [
+                    (observation.snapshot.as_ref() == Some(image)).then(|| "in use".to_owned()),
+                    (!observation.is_of_base(image)).then(|| "built elsewhere".to_owned()),
+                    image.created_at.map(|at| format!("{} old", age(elapsed(at, observation.at)))),
+                ];
+                let details: Vec<String> = details.into_iter().flatten().collect();
+                let (deployment, cluster) =
+                    (Deployment::of(image, None, observation, &cluster.spec), Arc::clone(&cluster));
+                ListEntry::new(&image.name, details.join(", "), move || match &deployment {
+                    Ok(deployment) => choose_options(deployment.clone(), &cluster),
+                    Err(refusal) => vec![Effect::Toast(Level::Warning, refusal.to_string())],
+                })
+            }));
+        }
+        Self { snapshots: snapshots(context), list: List::new("Release a snapshot", entries).with_filter() }
+    }
+}
+
+fn snapshots(context: &Context) -> Option<Arc<[Image]>> {
+    context.cluster.observation.as_ref().map(|observation| Arc::clone(&observation.snapshots))
+}
+
+impl View for SnapshotList {
+    fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+        // They are read again when the list opens.
+        if self.snapshots != snapshots(context) {
+            *self = Self::new(context);
+        }
+        self.list.draw(frame, area, context);
+    }
+
+    fn hints(&self, context: &Context) -> Vec<Hint> {
+        self.list.hints(context)
+    }
+
+    fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
+        self.list.handle_key(action, context)
+    }
+
+    fn key_context(&self) -> KeyContext {
+        self.list.key_context()
+    }
+
+    fn edit(&mut self, request: InputRequest, context: &Context) -> Vec<Effect> {
+        self.list.edit(request, context)
+    }
+
+    fn click(&mut self, target: Target, context: &Context) -> Vec<Effect> {
+        self.list.click(target, context)
+    }
+}

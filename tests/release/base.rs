@@ -1,0 +1,65 @@
+//! The base droplet, which no release replaces.
+
+use std::sync::atomic::Ordering;
+
+use dropscale::cluster::Metric;
+use dropscale::scaling::Change;
+
+use super::driver::{MINUTE, OLD, cluster};
+use super::faults::watch;
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_stays_while_the_base_droplet_serves_another_version() {
+    for (version, clones) in [("built", 1), ("a", 0)] {
+        let mut bench = cluster(0, "");
+        bench.deploy(version).await.succeeds();
+        assert_eq!(bench.versions(), [version]);
+        bench.configure().scale_down = [(Metric::Load, 40.0)].into();
+        bench.serve_for(MINUTE * 20).await;
+        assert_eq!(bench.versions().len(), clones, "{version}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_version_that_nothing_serves_is_reported_and_repaired() {
+    let mut bench = cluster(0, "");
+    bench.deploy("built").await.succeeds();
+    bench.down().await;
+    bench.reports("no droplet serves built, the version in use: add a clone with `dropscale deploy built`").await;
+    bench.configure().max = 1;
+    bench.refuses("built --extra", "raise `max`").await;
+    bench.configure().max = 2;
+    bench.deploy("built").await.succeeds();
+    assert_eq!(bench.versions(), ["built"]);
+    assert_eq!(bench.request("--undo").await.snapshot, OLD);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retired_base_droplet_returns_only_with_a_fresh_snapshot_or_by_hand() {
+    let mut bench = cluster(1, "");
+    (bench.configure().max, bench.configure().release.retires_base) = (6, true);
+    let extremes = watch(&bench);
+    let is_attached = async || {
+        let base = bench.look().await.members.remove(0);
+        assert!(base.is_active() && base.droplet.has_tag("web"));
+        base.attached
+    };
+    bench.deploy("built").await.succeeds();
+    assert_eq!((bench.versions().len(), is_attached().await), (2, false));
+    bench.reports("Info: web-base was taken out").await;
+    bench.deploy("a").await.succeeds();
+    bench.deploy("bad --fresh").await.fails();
+    assert!(!is_attached().await);
+    bench.deploy("b --fresh").await.succeeds();
+    assert!(is_attached().await);
+    bench.deploy("bad --fresh").await.fails();
+    assert_eq!((bench.versions(), is_attached().await), (vec!["b".to_owned(); 3], false));
+    bench.run(Change::Attach(bench.look().await.base.unwrap())).await;
+    bench.reports("Error: web-base still serves bad, which was rejected").await;
+    assert_eq!(extremes.0.load(Ordering::Relaxed), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_base_droplet_never_loses_the_tag_of_the_cluster() {
+    cluster(1, "load_balancer.tag = 'web'").refuses("built --retire-base", "To switch without downtime").await;
+}

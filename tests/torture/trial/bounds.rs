@@ -1,0 +1,46 @@
+//! The limits that apply at each moment, and how many droplets a release may create.
+
+use dropscale::cloud::Clock;
+use dropscale::cluster::{TemporaryLimits, elapsed, parse_replaces};
+use dropscale::simulator::World;
+use jiff::Timestamp;
+
+use super::checker::{Checker, Seen, look_at, now_of};
+
+impl Checker {
+    /// Records that a person has run a command.
+    pub fn asks(&mut self, clock: &impl Clock, line: &str) {
+        self.note(clock, &format!("people: {line}"));
+        self.replacements = 0;
+    }
+
+    /// Records a change that excuses nothing.
+    pub fn account_changed(&mut self, what: &str, world: &World) {
+        self.step(now_of(world), &format!("people: {what}"));
+        self.droplets = look_at(world);
+        self.follow_limits(now_of(world));
+    }
+
+    /// Applies temporary limits. Controllers learn about a change a little later.
+    pub(super) fn follow_limits(&mut self, now: Timestamp) {
+        let all =
+            TemporaryLimits::parse_all(&self.spec.clone_prefix, self.droplets.values().flat_map(|seen| &seen.tags));
+        let current = all.last().filter(|limits| !elapsed(now, limits.until).is_zero());
+        let limits = current.map_or((self.configured.min, self.configured.max), |limits| (limits.min, limits.max));
+        if limits != (self.policy.min, self.policy.max) {
+            (self.policy.min, self.policy.max) = limits;
+            self.disturbed = now;
+        }
+    }
+
+    pub(super) fn monthly_cost(&self) -> u32 {
+        self.members().map(|seen| seen.monthly).sum()
+    }
+
+    /// One request replaces each clone at most twice, forth and back, and may fail three times.
+    pub(super) fn count_replacement(&mut self, new: &Seen) -> Option<String> {
+        self.replacements += usize::from(new.tags.iter().any(|tag| parse_replaces(tag).is_some()));
+        let most = 2 * self.configured.max.max(self.members().count()) + 6;
+        (self.replacements > most).then(|| format!("one release has created {} droplets", self.replacements))
+    }
+}
