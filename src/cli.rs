@@ -239,6 +239,7 @@ pub struct AttachArgs {
 
 /// The arguments of `deploy`.
 #[derive(Debug, Clone, Default, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub struct DeployArgs {
     /// Name or ID of the snapshot [default: a new one of the base droplet]
     pub snapshot: Option<String>,
@@ -251,6 +252,9 @@ pub struct DeployArgs {
     /// If the base droplet runs another version, let a clone take its place
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub retire_base: Option<bool>,
+    /// Refuse a version whose responses cannot be checked
+    #[arg(long)]
+    pub strict: bool,
     /// Go back to the previous version
     #[arg(long, conflicts_with_all = ["snapshot", "size"])]
     pub undo: bool,
@@ -410,6 +414,12 @@ pub struct RunArgs {
     /// How long to wait for the command on each droplet
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = interval)]
     pub timeout: Duration,
+    /// Take one droplet after another out of the load balancer for the command
+    #[arg(long)]
+    pub rolling: bool,
+    /// With --rolling, how many droplets at a time
+    #[arg(long, value_name = "NUMBER", requires = "rolling", default_value = "1")]
+    pub batch: std::num::NonZeroUsize,
     /// A program and its arguments, or one quoted line for the shell
     #[arg(last = true, required = true)]
     pub command: Vec<String>,

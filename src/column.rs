@@ -29,11 +29,14 @@ impl Column {
     /// Returns all columns except the name, in their default order.
     #[must_use]
     pub fn all() -> Vec<Self> {
-        let metrics = Metric::ALL.into_iter().filter(|metric| metric.scope() == Scope::Droplet).map(Self::Metric);
+        let metrics = Metric::ALL
+            .into_iter()
+            .filter(|metric| metric.scope() == Scope::Droplet && *metric != Metric::Disk)
+            .map(Self::Metric);
         [Self::Status, Self::Role]
             .into_iter()
             .chain(metrics)
-            .chain([Self::Age, Self::Price, Self::Address, Self::Note, Self::Version])
+            .chain([Self::Age, Self::Price, Self::Address, Self::Note, Self::Version, Self::Metric(Metric::Disk)])
             .collect()
     }
 

@@ -81,7 +81,9 @@ async fn readings_do_not_depend_on_the_fetched_history() {
         let observations = tokio::join!(short.observe(), long.observe(), widened.observe());
         let readings = [observations.0, observations.1, observations.2].map(|observation| {
             let observation = observation.unwrap();
-            let readings: Vec<_> = observation.members.into_iter().map(|member| member.readings).collect();
+            let mut readings: Vec<_> = observation.members.into_iter().map(|member| member.readings).collect();
+            // A new range reads the disks again, which are otherwise read rarely and decide nothing.
+            assert!(readings.iter_mut().all(|readings| readings.remove(&Metric::Disk).is_some()));
             (readings, observation.cluster_readings)
         });
         assert!(readings[0].0.iter().all(|readings| readings.contains_key(&Metric::Cpu)));

@@ -18,6 +18,7 @@ mod dialogs;
 mod input;
 mod logs;
 mod pages;
+mod release;
 
 /// The app on a screen of a certain size.
 pub struct Screen {

@@ -416,7 +416,7 @@ async fn a_queued_command_is_reported_as_dropped_after_a_crash() {
 #[tokio::test(start_paused = true)]
 async fn a_requested_clone_serves_after_a_long_creation_without_autoscaling() {
     let mut slow = cluster(false);
-    Arc::make_mut(&mut slow.spec).timing.boot = Duration::from_secs(5);
+    Arc::make_mut(&mut slow.spec).timing.boot = Duration::from_secs(3);
     let mut stage = Stage::with(|setup| setup.clusters = vec![slow]);
     stage.until("refreshed", |c| c.observation.is_some()).await;
     stage.send(run(0, Change::Up(1))).await;

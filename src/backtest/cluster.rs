@@ -21,6 +21,7 @@ pub fn observe(spec: &ClusterSpec, at: Timestamp, count: usize, price: Option<Pr
         membership: Membership::ByTag(spec.tag.clone()),
         health_check: None,
         forwards_http: true,
+        request_timeout: None,
         members: Vec::new(),
     };
     let snapshot = Image {

@@ -85,6 +85,9 @@ pub struct LoadBalancer {
     pub health_check: Option<Box<HealthCheck>>,
     /// Whether it forwards HTTP. One that only forwards TCP or UDP cannot measure requests and response times.
     pub forwards_http: bool,
+    /// How long it lets a request take, if known.
+    #[serde(skip)]
+    pub request_timeout: Option<std::time::Duration>,
     /// Its droplets, also if they are selected by tag.
     pub members: Vec<DropletId>,
 }
@@ -105,6 +108,7 @@ impl LoadBalancer {
             membership,
             health_check: None,
             forwards_http: true,
+            request_timeout: None,
             members: Vec::new(),
         }
     }

@@ -35,7 +35,7 @@ pub enum DropletSeries {
 /// A series of a load balancer in the API's monitoring endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum LoadBalancerSeries {
-    /// 1 for each droplet that passes its health check, otherwise 0.
+    /// Above 0 for each droplet that passes its health check, otherwise 0.
     HealthChecks,
     /// Requests per second that reach the load balancer.
     RequestsPerSecond,
@@ -63,6 +63,10 @@ pub enum Metric {
     Requests,
     /// The 95th percentile of response times, in milliseconds.
     ResponseTime,
+    /// The share of responses with a status of 5xx, in percent.
+    Errors,
+    /// The usage of the fullest file system, in percent.
+    Disk,
 }
 
 /// The place where a metric is measured.
@@ -124,7 +128,7 @@ pub enum Source {
 
 impl Metric {
     /// All metrics, in display order.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 9] = [
         Self::Load,
         Self::Cpu,
         Self::FreeMemory,
@@ -132,7 +136,12 @@ impl Metric {
         Self::OutboundBandwidth,
         Self::Requests,
         Self::ResponseTime,
+        Self::Errors,
+        Self::Disk,
     ];
+
+    /// The metrics that can be a problem, and never a reason to scale.
+    pub(crate) const WATCHED: [Self; 2] = [Self::Errors, Self::Disk];
 
     /// Its name in configuration files and JSON.
     #[must_use]
@@ -145,6 +154,8 @@ impl Metric {
             Self::OutboundBandwidth => "outbound_bandwidth",
             Self::Requests => "requests",
             Self::ResponseTime => "response_time",
+            Self::Errors => "errors",
+            Self::Disk => "disk",
         }
     }
 
@@ -165,6 +176,8 @@ impl Metric {
             Self::OutboundBandwidth => "Outbound",
             Self::Requests => "Reqs/droplet",
             Self::ResponseTime => "Response p95",
+            Self::Errors => "Server errors",
+            Self::Disk => "Disk used",
         }
     }
 
@@ -179,6 +192,8 @@ impl Metric {
             Self::OutboundBandwidth => "OUT",
             Self::Requests => "REQ/S",
             Self::ResponseTime => "P95",
+            Self::Errors => "5XX",
+            Self::Disk => "DISK",
         }
     }
 
@@ -193,6 +208,8 @@ impl Metric {
             Self::OutboundBandwidth => "outbound traffic of a droplet, public and private",
             Self::Requests => "requests through the load balancer, per serving droplet",
             Self::ResponseTime => "time in which droplets answer 95% of the requests",
+            Self::Errors => "responses with a status of 5xx",
+            Self::Disk => "space in use on the fullest file system",
         }
     }
 
@@ -201,7 +218,7 @@ impl Metric {
     pub fn unit(self) -> Unit {
         match self {
             Self::Load => Unit::Plain,
-            Self::Cpu | Self::Memory => Unit::Percent,
+            Self::Cpu | Self::Memory | Self::Errors | Self::Disk => Unit::Percent,
             Self::FreeMemory => Unit::Megabytes,
             Self::OutboundBandwidth => Unit::MegabitsPerSecond,
             Self::Requests => Unit::PerSecond,
@@ -236,6 +253,8 @@ impl Metric {
             }
             Self::Requests => Source::LoadBalancer(&[LoadBalancerSeries::RequestsPerSecond]),
             Self::ResponseTime => Source::LoadBalancer(&[LoadBalancerSeries::ResponseTimeP95]),
+            Self::Errors => Source::LoadBalancer(&[LoadBalancerSeries::Responses]),
+            Self::Disk => Source::Droplet(&[DropletSeries::FilesystemFree, DropletSeries::FilesystemSize]),
         }
     }
 
@@ -244,7 +263,7 @@ impl Metric {
     pub fn projection(self) -> Projection {
         match self {
             Self::FreeMemory => Projection::Remaining,
-            Self::ResponseTime => Projection::None,
+            Self::ResponseTime | Self::Errors | Self::Disk => Projection::None,
             _ => Projection::Shared,
         }
     }
@@ -254,7 +273,7 @@ impl Metric {
     pub fn threshold_range(self) -> (f64, f64) {
         match self {
             Self::Load => (0.01, 200.0),
-            Self::Cpu | Self::Memory => (0.01, 100.0),
+            Self::Cpu | Self::Memory | Self::Errors | Self::Disk => (0.01, 100.0),
             Self::FreeMemory => (0.01, 50_000.0),
             Self::OutboundBandwidth | Self::Requests => (0.01, 100_000.0),
             Self::ResponseTime => (0.01, 600_000.0),
@@ -282,7 +301,7 @@ impl Metric {
     /// A value with its unit, at most 10 columns: `0.42`, `37%`, `812 MB`, `2.4 Mbps`.
     #[must_use]
     pub fn format(self, value: f64) -> String {
-        self.unit().format(value)
+        if self == Self::Errors && value < 9.95 { format!("{value:.1}%") } else { self.unit().format(value) }
     }
 
     /// Formats a mean with its margin of error, if it has one: `41% ± 2%`.

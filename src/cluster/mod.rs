@@ -22,6 +22,7 @@ mod presence;
 mod problem;
 mod record;
 mod release;
+mod responses;
 mod series;
 mod spec;
 mod tag;
@@ -51,12 +52,14 @@ pub(crate) use release::{RETIRED_TAG, deploying_tag};
 pub use release::{
     Release, ReleaseState, Trial, Version, parse_releasing, parse_replaces, releasing_tag, replaces_tag,
 };
+pub use responses::Responses;
+pub(crate) use responses::{last, quantile};
 pub use series::{LabelledSeries, Sample, Series};
 pub use spec::{CloneSpec, ClusterSpec, LogSource, Timing};
 pub use tag::{
     DETACHED_TAG, Lock, Marker, Nonce, OperationTag, PROTECT_TAG, Pause, is_reserved_tag, is_unknown_tag,
     ownership_tag, owning_cluster, power_on_tag,
 };
-pub(crate) use tag::{MAX_TAG_LENGTH, SERVING};
+pub(crate) use tag::{MAX_TAG_LENGTH, ROLLING_TAG, SERVING};
 pub use time::{Reading, elapsed};
-pub use verdict::{ReleaseFailure, Verdict};
+pub use verdict::{ReleaseFailure, Unchecked, Verdict};

@@ -87,6 +87,11 @@ impl Member {
         self.role == Role::Clone && self.droplet.tags.iter().any(|tag| OperationTag::is_unfinished(tag))
     }
 
+    /// Returns true while `run --rolling` has taken it out of the load balancer. An interrupted one leaves it like this.
+    pub(crate) fn is_rolling(&self) -> bool {
+        self.role != Role::Guest && self.droplet.has_tag(super::ROLLING_TAG)
+    }
+
     /// Returns true if it is meant to get requests: active, attached, and not being added or removed.
     #[must_use]
     pub fn is_in_rotation(&self) -> bool {
@@ -189,6 +194,8 @@ pub struct Observation {
     pub trial: Option<Trial>,
     /// The metrics of the load balancer.
     pub cluster_readings: BTreeMap<Metric, Reading>,
+    /// The last responses of the load balancer, if they were read.
+    pub responses: Option<Vec<super::Responses>>,
     /// The load of the recent past, oldest first: an hour and a half as far as it is known.
     pub history: Vec<LoadSample>,
     /// The requests per second at the load balancer in the last two weeks, if the forecast needs them.
@@ -247,6 +254,7 @@ impl Observation {
             lost: LostTags::default(),
             trial: None,
             cluster_readings: BTreeMap::new(),
+            responses: None,
             history: Vec::new(),
             requests: Arc::default(),
             creation_time: None,
@@ -335,7 +343,7 @@ impl Observation {
     pub(crate) fn stray_clones(&self, spec: &ClusterSpec) -> impl Iterator<Item = &Member> {
         let is_intended = |m: &Member| m.droplet.has_tag(super::DETACHED_TAG) || m.droplet.is_protected(spec);
         let clones = self.members.iter().filter(|m| m.role == Role::Clone && self.load_balancer.is_some());
-        clones.filter(move |m| m.is_active() && !m.attached && !m.is_unfinished() && !is_intended(m))
+        clones.filter(move |m| m.is_active() && !m.attached && !m.is_unfinished() && !m.is_rolling() && !is_intended(m))
     }
 
     /// The clones that DigitalOcean is still creating.
@@ -346,7 +354,7 @@ impl Observation {
     /// The clones that an operation is adding or removing, or that an interrupted one left behind. Without those that are still
     /// being created: the rest of their addition has to wait.
     pub fn unfinished(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|m| m.is_unfinished() && !m.is_being_created(self.at))
+        self.members.iter().filter(|m| m.is_rolling() || (m.is_unfinished() && !m.is_being_created(self.at)))
     }
 
     /// Returns how many droplets fail the health check if it is more than half. Then the check itself may be wrong, and
@@ -478,10 +486,22 @@ impl Observation {
         Some((Reading { value, at }, readings.len()))
     }
 
+    /// The droplet with the fullest disk, and its usage in percent.
+    pub(crate) fn fullest_disk(&self) -> Option<(&Member, f64)> {
+        let known = self.members.iter().filter_map(|member| Some((member, member.readings.get(&Metric::Disk)?.value)));
+        known.max_by(|a, b| a.1.total_cmp(&b.1))
+    }
+
     /// The size with this slug, if it is known.
     pub(crate) fn size(&self, slug: &str) -> Option<&Size> {
         let of_members = self.members.iter().map(|member| &member.droplet.size);
         self.clone_sizes.iter().chain(of_members).find(|size| size.slug == slug)
+    }
+
+    /// The responses of the last three samples, as far as they are recent.
+    pub(crate) fn recent_responses(&self, timing: &Timing) -> Option<&[super::Responses]> {
+        let last = super::last(self.responses.as_deref()?, 3);
+        Some(&last[last.partition_point(|step| elapsed(step.at, self.at) > timing.metrics_step * 5)..])
     }
 
     /// The price of a new clone, if it is known.

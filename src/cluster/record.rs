@@ -1,7 +1,7 @@
 //! The record of a release: what a person asked for, and the verdict. That of the last release is a tag on the base droplet. Earlier ones
 //! stay in the account as the cluster's history. Earlier versions of dropscale ignore them.
 //!
-//! `dropscale-deploy:<prefix>:<origin>:<id>:<number>:<unix>:<kind>:<image>:<size>:<previous image>:<size>:<base image>:<options>:<verdict>:<host>`
+//! `dropscale-deploy:<prefix>:<origin>:<id>:<number>:<unix>:<kind>:<image>:<size>:<previous image>:<size>:<base image>:<options>:<minutes>:<verdict>:<host>`
 
 use std::collections::BTreeMap;
 
@@ -68,6 +68,10 @@ pub struct ReleaseRecord {
     pub retires_base: bool,
     /// Whether the base droplet returns to the load balancer if the version is accepted.
     pub returns_base: bool,
+    /// Whether a version that cannot be checked is rejected.
+    pub is_strict: bool,
+    /// How long the release took, once it has ended.
+    pub minutes: Option<u32>,
     /// The verdict, once there is one.
     pub verdict: Option<Verdict>,
     /// The machine on which it was started.
@@ -89,6 +93,8 @@ impl ReleaseRecord {
             base_image: None,
             retires_base: false,
             returns_base: false,
+            is_strict: false,
+            minutes: None,
             verdict: None,
             host: String::new(),
         }
@@ -97,6 +103,10 @@ impl ReleaseRecord {
     /// Returns true if it was written for this release.
     pub(crate) fn belongs_to(&self, release: &Release) -> bool {
         self.number == release.number && [&release.in_use, &release.other].contains(&&self.version)
+    }
+
+    pub(crate) fn ended_at(&self) -> Option<Timestamp> {
+        self.at.checked_add(jiff::SignedDuration::from_mins(self.minutes?.into())).ok()
     }
 
     /// Returns true if the version was found not to work.
@@ -124,6 +134,8 @@ impl ReleaseRecord {
             base_image,
             retires_base: options.contains('r'),
             returns_base: options.contains('a'),
+            is_strict: options.contains('s'),
+            minutes: parts.next()?.parse().ok(),
             verdict: Verdict::parse(parts.next()?),
             host: parts.next()?.to_owned(),
         })
@@ -132,13 +144,14 @@ impl ReleaseRecord {
     /// Its tag. The name of the machine is cut where a tag ends.
     pub(crate) fn tag(&self, prefix: &str) -> String {
         let version = |version: &Version| format!("{}:{}", version.image, version.size);
-        let options = [(self.retires_base, 'r'), (self.returns_base, 'a')];
+        let options = [(self.retires_base, 'r'), (self.returns_base, 'a'), (self.is_strict, 's')];
         let parts = [
             format!("{RECORD}{prefix}:{}:{}:{}", self.origin.as_second(), self.id, self.number),
             format!("{}:{}:{}", self.at.as_second(), self.kind.word(), version(&self.version)),
             self.previous.as_ref().map_or_else(|| ":".to_owned(), version),
             self.base_image.map(|image| image.to_string()).unwrap_or_default(),
             options.into_iter().filter_map(|(is_set, letter)| is_set.then_some(letter)).collect(),
+            self.minutes.map(|minutes| minutes.to_string()).unwrap_or_default(),
             self.verdict.as_ref().map(Verdict::code).unwrap_or_default(),
             host_label(&self.host),
         ];
@@ -149,7 +162,7 @@ impl ReleaseRecord {
     pub(crate) fn history(records: impl Iterator<Item = Self>, origin: Timestamp, release: &Release) -> Vec<Self> {
         let mut records: Vec<Self> =
             records.filter(|record| record.origin == origin && record.number <= release.number).collect();
-        records.sort_by_key(|record| record.number);
+        records.sort_by_key(|record| (record.number, record.minutes));
         records.into_iter().map(|record| (record.id, record)).collect::<BTreeMap<_, _>>().into_values().collect()
     }
 }
@@ -174,7 +187,15 @@ mod tests {
                 base_image: rng.bool().then_some(release.other.image),
                 retires_base: rng.bool(),
                 returns_base: rng.bool(),
-                verdict: rng.bool().then_some(Verdict::Fails(errors)),
+                is_strict: rng.bool(),
+                minutes: rng.bool().then_some(99_999),
+                verdict: rng
+                    .choice([
+                        None,
+                        Some(Verdict::Fails(errors)),
+                        Some(Verdict::Works { requests: 1e9, before: Some(1.0), since: 0.5 }),
+                    ])
+                    .unwrap(),
                 host: "h".repeat(rng.usize(..60)),
                 ..ReleaseRecord::implied(&release, Timestamp::from_second(1_780_000_000).unwrap())
             };

@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::tag::parse_unix_seconds;
-use super::{ClusterSpec, Droplet, DropletId};
+use super::{ClusterSpec, Droplet, DropletId, Responses};
 
 /// The tag of a base droplet that a release has taken out of the load balancer.
 pub(crate) const RETIRED_TAG: &str = "dropscale-retired";
@@ -177,6 +177,16 @@ pub struct Trial {
     pub response_time_before: Option<f64>,
     /// The same since all of them serve.
     pub response_time_since: Option<f64>,
+    /// The responses of the hours before the release.
+    pub before: Vec<Responses>,
+    /// The last responses since its start, from before the new version served.
+    pub between: Vec<Responses>,
+    /// The last responses since the new version serves.
+    pub since: Vec<Responses>,
+    /// When the newest droplet first passed its health check.
+    pub joined_at: Option<Timestamp>,
+    /// While a version is taken back, the CPU usage of the droplets that do not run it, in percent.
+    pub good_cpu: Option<f64>,
 }
 
 #[cfg(test)]

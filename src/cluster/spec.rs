@@ -175,7 +175,7 @@ impl Default for Timing {
             boot: seconds(300),
             attach: seconds(120),
             health: seconds(180),
-            drain: seconds(30),
+            drain: seconds(60),
             shutdown: seconds(60),
             delete: seconds(120),
             backoff: seconds(60),

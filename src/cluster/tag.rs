@@ -11,6 +11,7 @@
 //! | `dropscale:protect` | any | never removed |
 //! | `dropscale-detached` | clone | a person took it out of the load balancer; ends its protection when it is put back |
 //! | `dropscale-serving:<cluster tag>` | base, clone | the load balancer that `init` created sends it requests |
+//! | `dropscale-rolling` | base, clone | `run --rolling` took it out of the load balancer |
 //! | `scaling-<prefix>-<unix>` | base | `scale.go`'s marker: the cluster was scaled at that second |
 //! | `dropscale:claim:<prefix>:<unix>:<nonce><host>` | base | the lock: a controller on this machine operates on the cluster |
 //! | `dropscale:backoff:<prefix>:<until>:<failures>:<class>` | base | operations failed; automatic ones wait |
@@ -45,6 +46,9 @@ pub(crate) const MAX_TAG_LENGTH: usize = 255;
 /// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag follows.
 pub(crate) const SERVING: &str = "dropscale-serving:";
 
+/// A droplet with this tag is outside the load balancer for a command, and has to be put back.
+pub(crate) const ROLLING_TAG: &str = "dropscale-rolling";
+
 /// A droplet with this tag is never removed.
 pub const PROTECT_TAG: &str = "dropscale:protect";
 
@@ -55,7 +59,7 @@ pub const DETACHED_TAG: &str = "dropscale-detached";
 #[must_use]
 pub fn is_reserved_tag(tag: &str) -> bool {
     let starts = ["dropscale:", "dropscale-release:", RECORD, REPLACES, SERVING, SEEN, LOG, "scaling-"];
-    starts.iter().any(|start| tag.starts_with(start)) || [DETACHED_TAG, RETIRED_TAG].contains(&tag)
+    starts.iter().any(|start| tag.starts_with(start)) || [DETACHED_TAG, RETIRED_TAG, ROLLING_TAG].contains(&tag)
 }
 
 /// The tag of the clones that dropscale created for a cluster. It is set in the create request and never removed.

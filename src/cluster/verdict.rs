@@ -8,9 +8,31 @@ use serde::Serialize;
 #[derive(Debug, Clone, PartialEq)]
 pub enum Verdict {
     /// It works.
-    Works,
+    Works {
+        /// About how many requests the new droplets have answered.
+        requests: f64,
+        /// The share of server errors before, from 0 to 1, if there were requests.
+        before: Option<f64>,
+        /// The share since.
+        since: f64,
+    },
+    /// It has only passed the health check.
+    NotChecked(Unchecked),
     /// It does not work.
     Fails(ReleaseFailure),
+}
+
+/// The reason why the responses of a version cannot be judged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "each text says what the variant means")]
+pub enum Unchecked {
+    #[error("the load balancer does not see HTTP responses")]
+    NoHttp,
+    #[error("the load balancer reports too few requests")]
+    FewRequests,
+    #[error("`release.error_rise` is off")]
+    Off,
 }
 
 /// The reason why a new version does not work.
@@ -46,6 +68,25 @@ pub enum ReleaseFailure {
         /// The share since the new droplets serve.
         since: f64,
     },
+    /// Many requests that succeeded are refused now.
+    #[error("{:.0}% of all responses have a status of 4xx, {:.0}% before", since * 100.0, before * 100.0)]
+    ClientErrors {
+        /// Their share before, from 0 to 1.
+        before: f64,
+        /// Their share now.
+        since: f64,
+    },
+    /// Responses take much longer.
+    #[error("responses take {since_ms:.0} ms, {before_ms:.0} ms before (p95)")]
+    Slow {
+        /// The 95th percentile before.
+        before_ms: f64,
+        /// The same now.
+        since_ms: f64,
+    },
+    /// It could not be checked, and a person has asked for that.
+    #[error("the responses could not be checked, which --strict requires")]
+    Strict,
 }
 
 impl Verdict {
@@ -53,7 +94,18 @@ impl Verdict {
     pub(super) fn code(&self) -> String {
         let parts = |share: &f64| (share * 1e4).round();
         match self {
-            Self::Works => "works".to_owned(),
+            Self::Works { requests, before, since } => {
+                let before = before.map(|share| format!("-{}", parts(&share))).unwrap_or_default();
+                format!("works-{}-{}{before}", requests.round(), parts(since))
+            }
+            Self::NotChecked(Unchecked::NoHttp) => "tcp".to_owned(),
+            Self::NotChecked(Unchecked::FewRequests) => "few".to_owned(),
+            Self::NotChecked(Unchecked::Off) => "off".to_owned(),
+            Self::Fails(ReleaseFailure::Strict) => "strict".to_owned(),
+            Self::Fails(ReleaseFailure::ClientErrors { before, since }) => {
+                format!("4xx-{}-{}", parts(before), parts(since))
+            }
+            Self::Fails(ReleaseFailure::Slow { before_ms, since_ms }) => format!("slow-{before_ms:.0}-{since_ms:.0}"),
             Self::Fails(ReleaseFailure::NotStarted) => "start".to_owned(),
             Self::Fails(ReleaseFailure::Unhealthy { .. }) => "unhealthy".to_owned(),
             Self::Fails(ReleaseFailure::Stopped { .. }) => "stopped".to_owned(),
@@ -68,7 +120,15 @@ impl Verdict {
         let mut number = || words.next()?.parse::<u32>().ok().map(f64::from);
         let name = "a new droplet".to_owned();
         Some(match word {
-            "works" => Self::Works,
+            "works" => {
+                Self::Works { requests: number()?, since: number()? / 1e4, before: number().map(|parts| parts / 1e4) }
+            }
+            "tcp" => Self::NotChecked(Unchecked::NoHttp),
+            "few" => Self::NotChecked(Unchecked::FewRequests),
+            "off" => Self::NotChecked(Unchecked::Off),
+            "strict" => Self::Fails(ReleaseFailure::Strict),
+            "4xx" => Self::Fails(ReleaseFailure::ClientErrors { before: number()? / 1e4, since: number()? / 1e4 }),
+            "slow" => Self::Fails(ReleaseFailure::Slow { before_ms: number()?, since_ms: number()? }),
             "start" => Self::Fails(ReleaseFailure::NotStarted),
             "unhealthy" => Self::Fails(ReleaseFailure::Unhealthy { name }),
             "stopped" => Self::Fails(ReleaseFailure::Stopped { name }),
@@ -81,17 +141,41 @@ impl Verdict {
     /// The answer without its reason.
     pub(crate) fn word(&self) -> &'static str {
         match self {
-            Self::Works => "works",
+            Self::Works { .. } => "works",
+            Self::NotChecked(_) => "not checked",
             Self::Fails(_) => "fails",
         }
     }
 
     pub(crate) fn reason(&self) -> String {
         match self {
-            Self::Works => "healthy under real traffic".to_owned(),
+            Self::Works { requests, before, since } => {
+                let percent = |share: f64| format!("{:.1}%", share * 100.0);
+                let errors = match *before {
+                    None => format!("{} errors", percent(*since)),
+                    Some(before) if *since < before + 0.0005 => {
+                        format!("no more errors than before ({})", percent(before))
+                    }
+                    Some(before) => {
+                        format!("no clear rise of errors ({}, {} before)", percent(*since), percent(before))
+                    }
+                };
+                format!("about {} requests, {errors}", round_count(*requests))
+            }
+            Self::NotChecked(why) => format!("only the health check, because {why}. `clone.check` can check more"),
             Self::Fails(failure) => failure.to_string(),
         }
     }
+}
+
+/// Formats a count with two significant digits: `1,800`.
+fn round_count(count: f64) -> String {
+    let unit = 10_f64.powf((count.max(10.0).log10() - 1.0).floor());
+    let mut text = format!("{:.0}", (count / unit).round() * unit);
+    for at in (1..text.len().saturating_sub(2)).rev().step_by(3) {
+        text.insert(at, ',');
+    }
+    text
 }
 
 impl fmt::Display for Verdict {

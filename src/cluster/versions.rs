@@ -75,8 +75,11 @@ impl Observation {
         last.filter(|record| record.belongs_to(release)).cloned().or_else(|| {
             let images = [&release.in_use, &release.other].into_iter().filter_map(|version| self.image(version.image));
             let newest = images.filter(|image| self.is_of_base(image)).max_by_key(|image| (image.created_at, image.id));
+            let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
+            let running = tags.filter_map(|tag| super::parse_releasing(tag.split(':').nth(2)?, tag));
+            let started_at = running.map(|(_, at)| at).min();
             let (base_image, origin) = (newest.map(|image| image.id), last.map_or(self.at, |record| record.origin));
-            Some(ReleaseRecord { origin, base_image, ..ReleaseRecord::implied(release, self.at) })
+            Some(ReleaseRecord { origin, base_image, ..ReleaseRecord::implied(release, started_at.unwrap_or(self.at)) })
         })
     }
 

@@ -80,7 +80,7 @@ impl DeployCommand<'_> {
                 Deployment { is_fresh: true, ..Deployment::of(&image, size, observation, spec)? }
             }
         };
-        Ok(deployment.with_options(args.extra, args.retire_base))
+        Ok(Deployment { is_strict: args.strict, ..deployment }.with_options(args.extra, args.retire_base))
     }
 
     /// The snapshot of the base droplet as it will be, except for its id.

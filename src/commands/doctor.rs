@@ -26,8 +26,8 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
         return Box::pin(rehearse::run(args.yes, session, console)).await;
     }
     let mut controller = session.controller();
-    // Only the metrics of the policy matter here.
-    controller.show(&[], Duration::ZERO);
+    // Only the metrics of the policy matter here, and those that can be a problem.
+    controller.show(&crate::cluster::Metric::WATCHED, Duration::ZERO);
     let evaluation = match controller.evaluate().await {
         Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => {
             let missing = session.client.missing_read_scopes().await;
@@ -42,7 +42,7 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     };
     let found = check(session, &evaluation).await;
     let observation = &evaluation.observation;
-    let is_half_done = observation.members.iter().any(|member| member.is_pending() || member.is_draining());
+    let is_half_done = observation.members.iter().any(|member| member.is_unfinished() || member.is_rolling());
     if let Some(lock) = observation.lock().filter(|_| args.fix && is_half_done) {
         return Err(Refusal::in_flight(lock, observation.at).into());
     }

@@ -18,6 +18,7 @@ mod logs;
 mod man;
 mod pause;
 mod rehearse;
+mod rolling;
 mod run;
 mod scale;
 mod simulate;

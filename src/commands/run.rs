@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::find::DropletChoice;
+use super::rolling::RollingCommand;
 use crate::cli::RunArgs;
 use crate::cluster::{Droplet, plural, short_list};
 use crate::policy::Refusal;
@@ -42,6 +43,12 @@ pub async fn run(args: &RunArgs, session: &Session, console: Console) -> Result<
         [line] => line.clone(),
         words => shell_words::join(words),
     };
+    let rolling = args
+        .rolling
+        .then(|| RollingCommand::new(&droplets, args.batch.get(), (&command, args.timeout), session, console));
+    if let Some(rolling) = &rolling {
+        rolling.check().await?;
+    }
     if session.dry_run {
         let planned: Vec<Value> =
             droplets.iter().map(|droplet| json!({ "id": droplet.id, "name": droplet.name })).collect();
@@ -49,15 +56,55 @@ pub async fn run(args: &RunArgs, session: &Session, console: Console) -> Result<
         console.show(|| json!({ "success": true, "dryRun": true, "command": command, "droplets": planned }), text)?;
         return Ok(Exit::Done);
     }
-    let results = run_on_all(&session.config.ssh, &droplets, &command, args.timeout, console).await?;
-    let success = results.iter().all(|(_, result)| result.exit == Ok(0));
-    let document = || json!({ "success": success, "droplets": results.iter().map(to_json).collect::<Vec<_>>() });
-    console.show(document, || describe(&results, console.style))?;
+    let (results, failure) = match rolling {
+        Some(rolling) => roll(&rolling, &droplets, args.timeout, session, console).await?,
+        None => (run_on_all(&session.config.ssh, &droplets, &command, args.timeout, console).await?, None),
+    };
+    let success = failure.is_none() && results.iter().all(|(_, result)| result.exit == Ok(0));
+    let skipped: Vec<&Droplet> =
+        droplets.iter().copied().filter(|d| results.iter().all(|(other, _)| other.id != d.id)).collect();
+    let mut document = json!({ "success": success, "droplets": results.iter().map(to_json).collect::<Vec<_>>() });
+    let mut text = describe(&results, console.style);
+    if !skipped.is_empty() {
+        document["not_run"] = skipped.iter().map(|droplet| json!(escape(&droplet.name))).collect();
+        let _ = writeln!(text, "{}: not run", names(&skipped));
+    }
+    if let Some(why) = failure {
+        let why = session.command_flags.complete(&escape(&why));
+        let _ = writeln!(text, "stopped: {why}");
+        document["error"] = why.into();
+    }
+    console.show(|| document, || text)?;
     if results.iter().any(|(_, result)| result.exit.is_ok()) {
         let text = "New clones will not have any changes. To keep them, release a snapshot with `dropscale deploy`";
         console.note(&session.command_flags.complete(text));
     }
     Ok(if success { Exit::Done } else { Exit::Failed })
+}
+
+/// Returns the results of a rolling command, and why it has stopped early.
+async fn roll<'a>(
+    rolling: &RollingCommand<'_>,
+    droplets: &[&'a Droplet],
+    limit: Duration,
+    session: &Session,
+    console: Console,
+) -> Result<(Vec<(&'a Droplet, RemoteResult)>, Option<String>), Failure> {
+    let mut unreachable = run_on_all(&session.config.ssh, droplets, "true", limit, console).await?;
+    unreachable.retain(|(_, result)| result.exit != Ok(0));
+    if !unreachable.is_empty() {
+        let list = describe(&unreachable, console.style);
+        return Err(Failure::new(
+            Exit::Failed,
+            format!("nothing was run, because a login failed. --on chooses droplets\n{}", list.trim_end()),
+        ));
+    }
+    let end = Box::pin(rolling.run()).await;
+    let results: Vec<_> = droplets.iter().filter_map(|droplet| Some((*droplet, rolling.result(droplet.id)?))).collect();
+    match end {
+        Err(failure) if results.is_empty() => Err(failure),
+        end => Ok((results, end.err().and_then(|failure| failure.message))),
+    }
 }
 
 /// Returns a result for each droplet, also after Ctrl-C.

@@ -18,7 +18,7 @@ pub async fn run(args: &StatusArgs, session: &Session, console: Console) -> Resu
     if args.watch {
         return watch(session, console).await;
     }
-    let evaluation = session.controller().evaluate().await?;
+    let evaluation = session.status_controller().evaluate().await?;
     let status = status(&evaluation, session);
     console.show(|| json::status(status), || text::status(status, console.style))?;
     Ok(exit_code(&evaluation.observation))
@@ -26,7 +26,7 @@ pub async fn run(args: &StatusArgs, session: &Session, console: Console) -> Resu
 
 /// Shows the status at each refresh. Keeps retrying while the API fails.
 async fn watch(session: &Session, console: Console) -> Result<Exit, Failure> {
-    let (mut controller, mut outage) = (session.controller(), Outage::default());
+    let (mut controller, mut outage) = (session.status_controller(), Outage::default());
     let interval = session.spec().timing.poll;
     loop {
         let delay = match controller.evaluate().await {

@@ -171,6 +171,9 @@ pub fn status(
     if let Some(forecast) = decision.forecast {
         let _ = writeln!(text, "Forecast: {forecast}");
     }
+    if let Some((errors, _)) = observation.cluster_reading(Metric::Errors) {
+        let _ = writeln!(text, "{}: {} of all responses", Metric::Errors.title(), Metric::Errors.format(errors.value));
+    }
     if observation.release.is_some() {
         let release = ReleaseProgress::new(observation, spec, in_force);
         // A finding says why it is blocked.
@@ -283,7 +286,7 @@ fn members(observation: &Observation, decision: &Decision, style: Style) -> Stri
     titles.extend(metrics.iter().map(|metric| metric.short_title()));
     titles.extend(["DATA AGE", "PRICE"]);
     titles.extend(if style.wide { &["SIZE", "CREATED", "ADDRESSES"][..] } else { &[] });
-    let optional = &["DATA AGE", "ROLE", "ID", "FREE", "LOAD"];
+    let optional = &["DATA AGE", "ROLE", "ID", "DISK", "FREE", "LOAD"];
     let mut table = TextTable::new(&titles).fitted("DROPLET", optional);
     for member in &observation.members {
         let droplet = &member.droplet;

@@ -94,6 +94,7 @@ pub fn read_cluster(name: &str, input: &mut Input<'_>, resolve: &dyn Fn(&str) ->
     policy.release = read_release(input);
     let mut timing = read_timing(input);
     adapt_defaults(input, &mut timing, &mut policy);
+    policy.drains_like_balancer = input.is_default("timing.drain");
     let policy = Policy { metrics_step: timing.metrics_step, ..policy };
     let name = name.to_owned();
     let spec =
@@ -239,7 +240,7 @@ fn read_timing(input: &mut Input<'_>) -> Timing {
         boot from SECOND to HOUR: "Timeout for a new droplet to become active, from the end of its creation. A longer creation is continued later."
         attach from SECOND to HOUR: "Timeout for the load balancer to add or remove a droplet."
         health from SECOND to HOUR: "Timeout for a new droplet to pass its health check."
-        drain from ZERO to HOUR: "How long open connections may continue after a droplet has left the load balancer."
+        drain from ZERO to HOUR: "How long open connections may continue after a droplet has left the load balancer. Unless you set it, the load balancer's idle timeout counts."
         shutdown from ZERO to HOUR: "Timeout for a graceful shutdown. After that, the droplet is deleted anyway."
         delete from SECOND to HOUR: "Timeout for a deleted droplet to disappear."
         backoff from SECOND to DAY: "How long autoscaling pauses after a failed operation. Each further failure doubles it."

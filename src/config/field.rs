@@ -277,10 +277,18 @@ pub fn count(name: &'static str, range: RangeInclusive<usize>) -> Field<usize> {
 /// A threshold of a metric, or `None` if it is turned off.
 pub fn threshold(metric: Metric) -> Field<Option<f64>> {
     let (min, max) = metric.threshold_range();
-    Field::new(metric.key(), &format!("a number from {min} to {max}, or \"off\""), move |value| {
-        if metric.unit() == Unit::Percent
-            && let Some(percentage) = value.as_str().and_then(|text| text.strip_suffix('%'))
-        {
+    number_or_off(metric.key(), min..=max, metric.unit() == Unit::Percent)
+}
+
+/// A percentage that can be turned off.
+pub fn percent_or_off(name: &'static str, range: RangeInclusive<f64>) -> Field<Option<f64>> {
+    number_or_off(name, range, true)
+}
+
+pub fn number_or_off(name: &'static str, range: RangeInclusive<f64>, is_percent: bool) -> Field<Option<f64>> {
+    let (min, max) = range.into_inner();
+    Field::new(name, &format!("a number from {min} to {max}, or \"off\""), move |value| {
+        if is_percent && let Some(percentage) = value.as_str().and_then(|text| text.strip_suffix('%')) {
             *value = percentage.trim().into();
         }
         let number = to_number(value);

@@ -145,10 +145,14 @@ impl<'a> Input<'a> {
 
     /// Replaces a default that does not fit another setting, so that the other one can be set alone.
     pub fn adapt_default(&mut self, key: &str, value: &mut Duration, fitting: Duration) {
-        if self.setting(key).is_some_and(|setting| setting.origin == Origin::Default) {
+        if self.is_default(key) {
             *value = fitting;
             self.replace_shown(key, format_duration(fitting));
         }
+    }
+
+    pub fn is_default(&self, key: &str) -> bool {
+        self.setting(key).is_some_and(|setting| setting.origin == Origin::Default)
     }
 
     /// Replaces the value that `info` shows.

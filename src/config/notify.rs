@@ -26,13 +26,17 @@ pub enum NotifyEvent {
     ReleaseRejected,
     /// A release cannot go on, or the state on the base droplet needs a person.
     ReleaseProblem,
+    /// Many responses are server errors.
+    ServerErrors,
+    /// A disk is nearly full.
+    DiskFull,
     /// One of the other events is over.
     Recovered,
 }
 
 impl NotifyEvent {
     /// All events.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
         Self::AtMaximum,
         Self::CannotScale,
         Self::DropletFailing,
@@ -40,6 +44,8 @@ impl NotifyEvent {
         Self::ReleaseAccepted,
         Self::ReleaseRejected,
         Self::ReleaseProblem,
+        Self::ServerErrors,
+        Self::DiskFull,
         Self::Recovered,
     ];
 
@@ -60,6 +66,8 @@ impl NotifyEvent {
             Self::ReleaseAccepted => "release_accepted",
             Self::ReleaseRejected => "release_rejected",
             Self::ReleaseProblem => "release_problem",
+            Self::ServerErrors => "server_errors",
+            Self::DiskFull => "disk_full",
             Self::Recovered => "recovered",
         }
     }
@@ -212,7 +220,7 @@ mod tests {
         );
         let config = parse_str(&text, "config.toml").unwrap();
         assert_eq!(config.notify.len(), 3);
-        assert_eq!([0, 1, 2].map(|index| config.notify[index].events.len()), [1, 8, 8]);
+        assert_eq!([0, 1, 2].map(|index| config.notify[index].events.len()), [1, 10, 10]);
         let shown = config.settings.iter().find(|setting| setting.key == "notify").unwrap();
         assert!(shown.value.starts_with("slack hooks.example.com (at_maximum), command /usr/bin/page ("), "{shown:?}");
         assert!(!format!("{config:?}").contains("/T0/secret"));

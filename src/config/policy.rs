@@ -6,7 +6,7 @@ use jiff::tz::TimeZone;
 use toml::Value;
 
 use super::cluster::{CLUSTER, DAY, seconds};
-use super::field::{Section, count, duration, one_of, threshold};
+use super::field::{Section, count, duration, one_of, percent_or_off, threshold};
 use super::input::Input;
 use super::problem::Origin;
 use super::schedule::{schedule, time_zone};
@@ -98,6 +98,7 @@ pub fn read_policy(input: &mut Input<'_>) -> Policy {
         "Replace a clone that has failed its health check for this long. Nothing is replaced while more than half of the \
          droplets fail.",
     );
+    let (warn_errors, warn_disk) = read_warnings(input);
     let mut targets = read_targets(input);
     let use_defaults = [&TARGET, &SCALE_UP, &SCALE_DOWN].iter().all(|section| input.section(section).is_none());
     let mut scale_up = read_thresholds(input, &SCALE_UP, use_defaults);
@@ -128,8 +129,25 @@ pub fn read_policy(input: &mut Input<'_>) -> Policy {
         scale_down,
         stale_after,
         replace_unhealthy_after,
+        warn_errors,
+        warn_disk,
         ..Policy::default()
     }
+}
+
+/// Returns the limits for server errors and for disks.
+fn read_warnings(input: &mut Input<'_>) -> (Option<f64>, Option<f64>) {
+    let warn_errors = input.read(
+        &CLUSTER,
+        percent_or_off("warn_errors", 0.01..=100.0).default(5),
+        "Report it when more than this percentage of responses are server errors, in three samples in a row.",
+    );
+    let warn_disk = input.read(
+        &CLUSTER,
+        percent_or_off("warn_disk", 1.0..=100.0).default(90),
+        "Report a disk that is fuller than this percentage.",
+    );
+    (warn_errors, warn_disk)
 }
 
 fn read_schedule(input: &mut Input<'_>) -> Schedule {
@@ -174,6 +192,8 @@ fn read_thresholds(input: &mut Input<'_>, section: &'static Section, use_default
             Metric::OutboundBandwidth => (2.5, 1.5, true),
             Metric::Requests => (200.0, 80.0, false),
             Metric::ResponseTime => (500.0, 150.0, false),
+            // More droplets do not cure these.
+            Metric::Errors | Metric::Disk => continue,
         };
         let value = number(if is_up { up } else { down });
         let mut field = threshold(metric);

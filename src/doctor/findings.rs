@@ -26,6 +26,7 @@ fn explain(group: &FindingGroup<'_>, facts: &Facts<'_>) -> Diagnosis {
         fix: match first.kind {
             FindingKind::PartlyCreated
             | FindingKind::PartlyRemoved
+            | FindingKind::LeftOut
             | FindingKind::Release(ReleaseFinding::TagsLost) => Some(Fix::Recover),
             FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => Some(Fix::DeleteTag),
             _ => None,
@@ -51,7 +52,7 @@ fn is_normal_or_explained(kind: &FindingKind, facts: &Facts<'_>) -> bool {
     match kind {
         // Controllers or people act at the same time.
         FindingKind::SeveralLocks { .. } | FindingKind::ScaledRepeatedly { .. } => true,
-        FindingKind::Unhealthy => facts.observation.mass_failure().is_some(),
+        FindingKind::Unhealthy | FindingKind::ServerErrors { .. } => facts.observation.mass_failure().is_some(),
         FindingKind::Detached | FindingKind::DetachedTogether => {
             facts.other_load_balancer().is_some() || foreign_tag(facts).is_some()
         }

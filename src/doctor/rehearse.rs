@@ -74,7 +74,7 @@ impl Step {
             Phase::Detach => Some(Self::Detach),
             Phase::Shutdown => Some(Self::Shutdown),
             Phase::Delete => Some(Self::Delete),
-            Phase::Lock | Phase::Create | Phase::Mark | Phase::Drain | Phase::Cleanup => None,
+            Phase::Lock | Phase::Create | Phase::Mark | Phase::Drain | Phase::Command | Phase::Cleanup => None,
         }
     }
 }

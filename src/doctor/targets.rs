@@ -63,7 +63,7 @@ fn idle_value(metric: Metric, facts: &Facts<'_>) -> Option<f64> {
         Metric::Memory => Some(100.0 * (1.0 - IDLE_FREE_MEMORY)),
         Metric::FreeMemory => Some(facts.clone_sizes().first()?.idle_free_memory_mb()),
         Metric::ResponseTime => Some(1.0),
-        Metric::OutboundBandwidth | Metric::Requests => None,
+        Metric::OutboundBandwidth | Metric::Requests | Metric::Errors | Metric::Disk => None,
     }
 }
 

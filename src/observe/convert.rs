@@ -23,7 +23,10 @@ pub fn droplet(metric: Metric, fetched: &Fetched, size: &Size) -> Vec<Sample> {
         Metric::OutboundBandwidth => {
             sum(fetched.droplet(DropletSeries::PublicOutbound), fetched.droplet(DropletSeries::PrivateOutbound))
         }
-        Metric::Requests | Metric::ResponseTime => Vec::new(),
+        Metric::Disk => {
+            disk_percent(fetched.droplet(DropletSeries::FilesystemFree), fetched.droplet(DropletSeries::FilesystemSize))
+        }
+        Metric::Requests | Metric::ResponseTime | Metric::Errors => Vec::new(),
     }
 }
 
@@ -38,6 +41,22 @@ pub fn load_balancer(metric: Metric, fetched: &Fetched) -> Vec<Sample> {
         merged.entry(sample.at).and_modify(join).or_insert(value);
     }
     merged.into_iter().map(|(at, value)| Sample { at, value }).collect()
+}
+
+/// Returns the usage of the fullest file system. Images such as those of snaps are always full, and do not count.
+fn disk_percent(free: &[LabelledSeries], sizes: &[LabelledSeries]) -> Vec<Sample> {
+    let is_image = |kind: &String| ["squashfs", "iso9660", "erofs"].contains(&kind.as_str());
+    let mut fullest: BTreeMap<Timestamp, f64> = BTreeMap::new();
+    for size in sizes.iter().filter(|size| !size.labels.get("fstype").is_some_and(is_image)) {
+        let total = Series::new(size.samples.iter().copied().filter(|sample| sample.value > 0.0));
+        let free = free.iter().filter(|free| free.labels.get("mountpoint") == size.labels.get("mountpoint"));
+        for sample in free.flat_map(|free| &free.samples) {
+            let Some(total) = total.at(sample.at) else { continue };
+            let known = fullest.entry(sample.at).or_default();
+            *known = known.max(100.0 * (1.0 - sample.value / total));
+        }
+    }
+    fullest.into_iter().map(|(at, value)| Sample { at, value }).collect()
 }
 
 fn scaled(series: &[LabelledSeries], factor: f64) -> Vec<Sample> {

@@ -19,6 +19,8 @@ const MAX_AGE_STEPS: u32 = 3;
 pub struct Checked {
     /// The newest result.
     pub health: Health,
+    /// Its time.
+    pub at: Timestamp,
     /// The start of the current failure; `None` if it does not fail.
     pub failing_since: Option<Timestamp>,
 }
@@ -61,10 +63,10 @@ impl HealthChecks {
     pub fn latest(&self, droplets: &[&Droplet], now: Timestamp, step: Duration) -> BTreeMap<DropletId, Checked> {
         let latest = |droplet: &&Droplet| {
             let samples = self.results(droplet)?.samples();
-            samples.last().filter(|newest| elapsed(newest.at, now) <= step * MAX_AGE_STEPS)?;
+            let at = samples.last().filter(|newest| elapsed(newest.at, now) <= step * MAX_AGE_STEPS)?.at;
             let failing_since = samples.iter().rev().take_while(|s| s.value <= 0.0).last().map(|s| s.at);
             let health = if failing_since.is_some() { Health::Unhealthy } else { Health::Healthy };
-            Some((droplet.id, Checked { health, failing_since }))
+            Some((droplet.id, Checked { health, at, failing_since }))
         };
         droplets.iter().filter_map(latest).collect()
     }

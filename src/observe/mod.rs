@@ -29,10 +29,10 @@ use futures::future::{self, OptionFuture};
 use futures::stream::{self, StreamExt};
 use jiff::Timestamp;
 
-use crate::cloud::{Cloud, CloudError};
+use crate::cloud::{Cloud, CloudError, Window};
 use crate::cluster::{
-    ClusterSpec, Droplet, DropletId, Health, LoadSample, LostTags, Member, Metric, Observation, Problem, Role, Scope,
-    Series, Trial, elapsed, legacy,
+    ClusterSpec, Droplet, DropletId, Health, LoadSample, LostTags, Member, Metric, Observation, Problem, Reading,
+    Responses, Role, Scope, Series, elapsed, legacy,
 };
 use crate::policy::FORECAST_RANGE;
 use crate::policy::target::LOOKBACK_STEPS;
@@ -49,6 +49,7 @@ use resolve::NameCache;
 pub use resolve::find_image;
 pub use samples::Samples;
 use schedule::FetchSchedule;
+use trial::TrialReader;
 
 /// Requests for metrics that run in parallel. With fewer, the first refresh of a cluster would take many round trips.
 const PARALLEL_REQUESTS: usize = 48;
@@ -91,8 +92,7 @@ pub struct Observer<C> {
     health: BTreeMap<DropletId, Checked>,
     /// Whether the last health checks named none of the droplets.
     is_health_unknown: bool,
-    /// When the new droplets of a release were last judged, and the result.
-    trial: Option<(Timestamp, Trial)>,
+    trial: TrialReader,
 }
 
 impl<C: Cloud> Observer<C> {
@@ -114,7 +114,7 @@ impl<C: Cloud> Observer<C> {
             creation_time: CreationTime::default(),
             health: BTreeMap::new(),
             is_health_unknown: false,
-            trial: None,
+            trial: TrialReader::default(),
             selection,
         }
     }
@@ -235,6 +235,10 @@ impl<C: Cloud> Observer<C> {
         let cloud = &*self.cloud;
         let (sizes, images, droplets) =
             future::join3(cloud.sizes(), cloud.private_images(), cloud.all_droplets()).await;
+        let window = Window { start: observation.at - self.spec.timing.metrics_step * 5, end: observation.at };
+        // Only the plan needs them, so that going back works without.
+        observation.responses =
+            trial::read_responses(cloud, &observation, window, self.spec.timing.metrics_step, false).await.ok();
         observation.clone_sizes = resolve::or_none(sizes)?;
         observation.snapshots = resolve::merge(&observation.snapshots, resolve::or_none(images)?);
         let members: BTreeSet<DropletId> = observation.members.iter().map(|member| member.droplet.id).collect();
@@ -255,7 +259,7 @@ impl<C: Cloud> Observer<C> {
                 Err(_) => {}
             }
             self.fill_in_health(&mut observation);
-            match self.read_trial(&observation).await {
+            match Box::pin(self.trial.read(&*self.cloud, &observation, &self.spec)).await {
                 Ok(trial) => observation.trial = trial,
                 Err(error) if error.is_transient() => return Err(error),
                 Err(_) => {}
@@ -326,7 +330,7 @@ impl<C: Cloud> Observer<C> {
             self.samples.fill_in_idle_times(until);
         }
         self.fill_in(&mut observation);
-        match self.read_trial(&observation).await {
+        match Box::pin(self.trial.read(&*self.cloud, &observation, &self.spec)).await {
             Ok(trial) => observation.trial = trial,
             Err(error) => {
                 let sources = vec!["the load balancer".to_owned()];
@@ -334,21 +338,6 @@ impl<C: Cloud> Observer<C> {
             }
         }
         Ok(observation)
-    }
-
-    /// Reads how a release does, once there can be new samples.
-    async fn read_trial(&mut self, observation: &Observation) -> Result<Option<Trial>, CloudError> {
-        let step = self.spec.timing.metrics_step;
-        let is_current = |(at, trial): &&(Timestamp, Trial)| {
-            let droplets: BTreeSet<&DropletId> = observation.replacements().map(|member| &member.droplet.id).collect();
-            elapsed(*at, observation.at) < step / 2 && trial.passed_checks.keys().eq(droplets)
-        };
-        if let Some((_, trial)) = self.trial.as_ref().filter(is_current) {
-            return Ok(Some(trial.clone()));
-        }
-        let trial = trial::read(&*self.cloud, observation, step).await?;
-        self.trial = trial.clone().map(|trial| (observation.at, trial));
-        Ok(trial)
     }
 
     /// Stores the response to a job.
@@ -366,6 +355,9 @@ impl<C: Cloud> Observer<C> {
             }
             Job::LoadBalancer { metric, span: Span::Window(_), .. } => {
                 Arc::make_mut(&mut self.requests).merge(convert::load_balancer(*metric, series));
+            }
+            Job::LoadBalancer { metric: Metric::Errors, .. } => {
+                samples.add_responses(Responses::read(series.balancer(), &[], self.spec.timing.metrics_step));
             }
             Job::LoadBalancer { metric, .. } => {
                 samples.add_balancer(*metric, convert::load_balancer(*metric, series));
@@ -413,6 +405,13 @@ impl<C: Cloud> Observer<C> {
         let serving = observation.serving().count();
         self.samples.record_serving_count(now, serving);
         observation.cluster_readings = self.samples.cluster_means(since, window, serving);
+        observation.responses.clone_from(&self.samples.responses);
+        // Errors matter right after scaling, too.
+        if let Some(newest) = observation.recent_responses(timing).and_then(<[_]>::last).copied() {
+            observation
+                .cluster_readings
+                .insert(Metric::Errors, Reading { value: newest.error_share() * 100.0, at: newest.at });
+        }
         observation.history = self.calculate_history(observation);
         if self.selection.has_forecast {
             self.update_requests(now);
@@ -492,7 +491,7 @@ fn no_http_metrics(essential: &[Metric], observation: &Observation) -> Option<Pr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cloud::{CloudErrorKind, Window};
+    use crate::cloud::CloudErrorKind;
     use crate::cluster::LoadBalancerId;
 
     #[test]

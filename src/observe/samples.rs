@@ -6,10 +6,12 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::health::HealthChecks;
-use crate::cluster::{DropletId, DropletSeries, Metric, Reading, Sample, Series, Source};
+use crate::cluster::{DropletId, DropletSeries, Metric, Reading, Responses, Sample, Series, Source, last};
 
 /// Traffic below this can end between two samples. Busier traffic does not.
 const FADED_REQUESTS_PER_SECOND: f64 = 1.0;
+
+const KEPT_RESPONSES: usize = 5;
 
 /// The samples of all droplets and of the load balancer.
 #[derive(Debug, Clone, Default)]
@@ -18,6 +20,8 @@ pub struct Samples {
     /// As the load balancer reports them: [`Metric::Requests`] is the total over all droplets.
     balancer: BTreeMap<Metric, Series>,
     pub(super) checks: HealthChecks,
+    /// The last responses of the load balancer, once they were read.
+    pub(super) responses: Option<Vec<Responses>>,
     serving_counts: Series,
     first_refresh: Option<Timestamp>,
     /// When the metrics of each droplet's agent were last fetched.
@@ -27,7 +31,7 @@ pub struct Samples {
 
 impl Samples {
     pub(super) fn add_droplet(&mut self, id: DropletId, metric: Metric, samples: Vec<Sample>, now: Timestamp) {
-        if is_from_agent(metric) {
+        if is_from_agent(metric) && metric != Metric::Disk {
             self.fetched_at.insert(id, now);
         }
         let changed = self.droplets.entry(id).or_default().entry(metric).or_default().merge(samples);
@@ -39,6 +43,16 @@ impl Samples {
         self.revision += u64::from(changed);
     }
 
+    pub(super) fn add_responses(&mut self, new: Vec<Responses>) {
+        self.add_balancer(
+            Metric::Errors,
+            new.iter().map(|step| Sample { at: step.at, value: step.error_share() * 100.0 }).collect(),
+        );
+        let all: BTreeMap<Timestamp, Responses> =
+            self.responses.take().into_iter().flatten().chain(new).map(|step| (step.at, step)).collect();
+        self.responses = Some(last(&all.into_values().collect::<Vec<_>>(), KEPT_RESPONSES).to_vec());
+    }
+
     /// Adds zeros for the times without requests, for which DigitalOcean reports no samples. A gap can also mean that the metrics
     /// do not work. So it counts only if a droplet was reported as healthy at that time, and if the traffic had faded before.
     pub(super) fn fill_in_idle_times(&mut self, until: Timestamp) {
@@ -48,7 +62,7 @@ impl Samples {
             let before = requests[..requests.partition_point(|sample| sample.at < at)].last();
             let has_faded = before.is_some_and(|sample| sample.value < FADED_REQUESTS_PER_SECOND);
             if at <= until && healthy > 0 && is_missing && has_faded {
-                for series in self.balancer.values_mut() {
+                for (_, series) in self.balancer.iter_mut().filter(|(metric, _)| **metric != Metric::Errors) {
                     self.revision += u64::from(series.merge([Sample { at, value: 0.0 }]));
                 }
             }
@@ -98,7 +112,12 @@ impl Samples {
     /// Returns the recent mean of each metric of a droplet.
     pub(super) fn droplet_means(&self, id: DropletId, since: Timestamp, window: Duration) -> BTreeMap<Metric, Reading> {
         let metrics = self.droplets.get(&id).into_iter().flatten();
-        metrics.filter_map(|(metric, series)| Some((*metric, series.recent_mean(since, window)?))).collect()
+        let mean = |(metric, series): (&Metric, &Series)| match metric {
+            // It is read rarely, and scaling does not change it.
+            Metric::Disk => series.last().map(|sample| (*metric, Reading { value: sample.value, at: sample.at })),
+            _ => Some((*metric, series.recent_mean(since, window)?)),
+        };
+        metrics.filter_map(mean).collect()
     }
 
     /// When the metrics of a droplet's agent were last fetched, even if the response was empty.

@@ -28,13 +28,17 @@ pub(super) const SHARE_OF_HOUR: f64 = 0.6;
 pub(super) const SHARE_OF_MINUTE: f64 = 0.6;
 
 /// The most requests for metrics of the load balancer.
-const BALANCER_REQUESTS: f64 = 4.0;
+const BALANCER_REQUESTS: f64 = 5.0;
 
 /// The longest window, in steps, for which the API returns every sample. Longer windows come in coarser steps.
 pub(super) const FINE_STEPS: u32 = 400;
 
 /// Displayed metrics are not worth their requests if they would be older than this many steps of at least a minute.
 const MAX_SHOWN_STEPS: u32 = 15;
+
+/// In this many steps, at most this many disks are read, each once.
+const DISK_STEPS: u32 = 15;
+const MAX_DISKS: usize = 50;
 
 pub(super) const HOUR: Duration = Duration::from_secs(3600);
 
@@ -111,8 +115,10 @@ impl FetchSchedule {
     ) -> Vec<Job> {
         let now = observation.at;
         let essential = groups(&selection.essential);
-        let shown: Vec<FetchGroup> =
-            groups(&selection.shown).into_iter().filter(|g| !essential.iter().any(|e| e.source == g.source)).collect();
+        let shown: Vec<FetchGroup> = groups(&selection.shown)
+            .into_iter()
+            .filter(|g| g.metrics != [Metric::Disk] && !essential.iter().any(|e| e.source == g.source))
+            .collect();
         // A release needs requests, too.
         let share = if observation.releasing.is_some() { 0.5 } else { 1.0 };
         let per_step = self.requests_per_step(now, usage, timing) * share;
@@ -140,7 +146,24 @@ impl FetchSchedule {
         {
             jobs.extend(self.droplet_jobs(&shown, &droplets, |span, at| due.window(span, at, steps)));
         }
+        if selection.shown.contains(&Metric::Disk) && !usage.is_scarce() {
+            jobs.extend(self.disk_jobs(observation, &due));
+        }
         self.select_affordable(jobs, now, per_refresh + BALANCER_REQUESTS)
+    }
+
+    /// Disks fill slowly, so they are read rarely, after everything else, and in a large cluster in turns.
+    fn disk_jobs(&self, observation: &Observation, due: &Due<'_>) -> Vec<DueJob> {
+        let droplets: Vec<&Droplet> =
+            observation.members.iter().filter(|m| m.is_active() && !m.is_unfinished()).map(|m| &m.droplet).collect();
+        let window = |span, at: Option<Timestamp>| {
+            let is_due = at.is_none_or(|at| elapsed(at, due.now) >= due.timing.metrics_step * DISK_STEPS);
+            (span == Span::Recent && is_due).then(|| due.recent(at))
+        };
+        let mut jobs = self.droplet_jobs(&groups(&[Metric::Disk]), &droplets, window);
+        let read = droplets.len() - jobs.len();
+        jobs.sort_by_key(|(fetched_at, _)| *fetched_at);
+        jobs.into_iter().take(MAX_DISKS.saturating_sub(read)).map(|(_, job)| (Some(due.now), job)).collect()
     }
 
     /// Returns the most overdue jobs, as many as may be sent in this minute.
@@ -199,8 +222,9 @@ impl FetchSchedule {
         let mut jobs: Vec<DueJob> = Vec::new();
         // Without requests there is no response time.
         let needs_requests = selection.has_forecast || selection.essential.contains(&Metric::ResponseTime);
+        let shown = selection.shown.iter().filter(|metric| **metric != Metric::Errors || balancer.forwards_http);
         let requests = needs_requests.then_some(&Metric::Requests);
-        for metric in selection.essential.iter().chain(requests).chain(&selection.shown) {
+        for metric in selection.essential.iter().chain(requests).chain(shown) {
             let Source::LoadBalancer([series, ..]) = metric.source() else { continue };
             for span in Span::ALL {
                 let fetched_at = self.fetched_at.get(&FetchKey::LoadBalancer(*metric, span)).copied();

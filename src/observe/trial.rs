@@ -1,71 +1,160 @@
-//! Reads how the droplets of a new version do behind the load balancer.
+//! Reads how the droplets of a new version do behind the load balancer, and how it was before.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures::future;
+use futures::future::{self, OptionFuture};
 use jiff::Timestamp;
 
+use super::convert;
 use super::health::HealthChecks;
+use super::job::{self, Job, Span};
 use crate::cloud::{Cloud, CloudError, Window};
-use crate::cluster::{Droplet, LabelledSeries, LoadBalancerSeries, Observation, Sample, Series, Trial};
+use crate::cluster::{
+    ClusterSpec, Droplet, DropletId, DropletSeries, LoadBalancerSeries, Member, Metric, Observation, Responses, Role,
+    Series, Trial, elapsed, last,
+};
+use crate::policy::Policy;
+use crate::release::{JUDGED_STEPS, Rollout};
 
-/// The share of errors before the trial is measured over this many steps.
-const STEPS_BEFORE: u32 = 5;
+/// The baseline has this many steps.
+const STEPS_BEFORE: u32 = 180;
 
-/// Returns `None` unless new droplets of a release serve beside those that they replace.
-pub async fn read(cloud: &impl Cloud, observation: &Observation, step: Duration) -> Result<Option<Trial>, CloudError> {
-    if observation.replacements().any(|new| new.is_unfinished() || !observation.is_extra(new)) {
-        return Ok(None);
-    }
-    let new: Vec<&Droplet> = observation.replacements().map(|member| &member.droplet).collect();
-    let Some((balancer, created_at)) =
-        observation.load_balancer.as_ref().zip(new.iter().map(|droplet| droplet.created_at).min())
-    else {
-        return Ok(None);
-    };
-    let start = created_at.checked_sub(step * STEPS_BEFORE).unwrap_or(created_at);
-    let window = Window { start, end: observation.at };
-    let series = |series| cloud.load_balancer_series(&balancer.id, series, window);
-    let (checks, responses, times) = future::try_join3(
-        series(LoadBalancerSeries::HealthChecks),
-        series(LoadBalancerSeries::Responses),
-        series(LoadBalancerSeries::ResponseTimeP95),
-    )
-    .await?;
-    let mut health = HealthChecks::default();
-    health.add(&checks, &new);
-    let passed = |droplet: &Droplet| {
-        let results = health.results(droplet).map(Series::samples).unwrap_or_default();
-        results.iter().rev().take_while(|result| result.value > 0.0).collect::<Vec<&Sample>>()
-    };
-    let joined_at = new.iter().filter_map(|droplet| passed(droplet).last().map(|first| first.at)).max();
-    let is_before = |at: Timestamp| at < created_at;
-    let is_since = |at: Timestamp| joined_at.is_some_and(|joined_at| at > joined_at);
-    Ok(Some(Trial {
-        passed_checks: new.iter().map(|droplet| (droplet.id, passed(droplet).len())).collect(),
-        errors_before: share_of_errors(&responses, is_before),
-        errors_since: share_of_errors(&responses, is_since),
-        response_time_before: mean_response_time(&times, is_before),
-        response_time_since: mean_response_time(&times, is_since),
-    }))
+/// The CPU usage of this many droplets stands for all.
+const CPU_SAMPLE: usize = 3;
+
+/// Reads a trial only when there can be something new.
+#[derive(Debug, Clone, Default)]
+pub struct TrialReader {
+    /// The start of the release and the responses before it, once they are complete.
+    baseline: Option<(Timestamp, Vec<Responses>)>,
+    last: Option<(Timestamp, Subject, Trial)>,
 }
 
-/// Returns the mean of response times in seconds, in milliseconds.
-fn mean_response_time(times: &[LabelledSeries], is_wanted: impl Fn(Timestamp) -> bool) -> Option<f64> {
-    let samples = times.iter().flat_map(|series| &series.samples).filter(|sample| is_wanted(sample.at));
-    let values: Vec<f64> = samples.map(|sample| sample.value * 1000.0).collect();
-    (!values.is_empty()).then(|| values.iter().sum::<f64>() / values.len() as f64)
-}
+/// The release, whether it is judged, and its new droplets.
+type Subject = (u32, bool, BTreeSet<DropletId>);
 
-/// Returns the share of server errors in the responses at these times. There is one series for each class of status codes.
-fn share_of_errors(responses: &[LabelledSeries], is_wanted: impl Fn(Timestamp) -> bool) -> Option<f64> {
-    let (mut all, mut errors) = (0.0, 0.0);
-    for series in responses {
-        let count: f64 = series.samples.iter().filter(|sample| is_wanted(sample.at)).map(|sample| sample.value).sum();
-        all += count;
-        if series.labels.values().any(|code| code.len() == 3 && code.starts_with('5')) {
-            errors += count;
+impl TrialReader {
+    /// Returns `None` without a release, and while it adds or removes droplets.
+    pub async fn read(
+        &mut self,
+        cloud: &impl Cloud,
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> Result<Option<Trial>, CloudError> {
+        let policy = Policy::default();
+        let rollout =
+            Rollout::running(observation, spec, &policy).filter(|_| observation.unfinished().next().is_none());
+        let Some(rollout) = rollout else { return Ok(None) };
+        let subject =
+            (rollout.record.id, rollout.is_judged(), observation.replacements().map(|new| new.droplet.id).collect());
+        if let Some((at, known, trial)) = &self.last
+            && *known == subject
+            && elapsed(*at, observation.at) < spec.timing.metrics_step / 2
+        {
+            return Ok(Some(trial.clone()));
         }
+        let trial = if rollout.is_judged() {
+            self.compare(cloud, &rollout).await?
+        } else {
+            Trial { good_cpu: read_good_cpu(cloud, &rollout).await, ..Trial::default() }
+        };
+        self.last = Some((observation.at, subject, trial.clone()));
+        Ok(Some(trial))
     }
-    (all > 0.0).then_some(errors / all)
+
+    async fn compare(&mut self, cloud: &impl Cloud, rollout: &Rollout<'_>) -> Result<Trial, CloudError> {
+        let (observation, step, started_at) =
+            (rollout.observation, rollout.spec.timing.metrics_step, rollout.record.at);
+        let is_new = |member: &&Member| member.role == Role::Clone && rollout.has_target(member);
+        let new: Vec<&Droplet> = observation.members.iter().filter(is_new).map(|member| &member.droplet).collect();
+        let Some(balancer) = observation.load_balancer.as_ref().filter(|_| !new.is_empty()) else {
+            return Ok(Trial::default());
+        };
+        let window = Window {
+            start: (observation.at - step * JUDGED_STEPS).max(started_at.min(observation.at)),
+            end: observation.at,
+        };
+        let checks = cloud.load_balancer_series(&balancer.id, LoadBalancerSeries::HealthChecks, window);
+        let (checks, mut between) =
+            future::try_join(checks, read_responses(cloud, observation, window, step, true)).await?;
+        let before = if let Some((_, known)) = self.baseline.take().filter(|(at, _)| *at == started_at) {
+            known
+        } else {
+            read_responses(
+                cloud,
+                observation,
+                Window { start: started_at - step * STEPS_BEFORE, end: started_at },
+                step,
+                true,
+            )
+            .await?
+        };
+        self.baseline = (elapsed(started_at, observation.at) > step).then(|| (started_at, before.clone()));
+        let mut health = HealthChecks::default();
+        health.add(&checks, &new);
+        let passed = |droplet: &Droplet| {
+            let results = health.results(droplet).map(Series::samples).unwrap_or_default();
+            last(results, results.iter().rev().take_while(|result| result.value > 0.0).count())
+        };
+        let first_at = new.iter().filter_map(|droplet| Some(passed(droplet).first()?.at)).min();
+        let since = between.split_off(between.partition_point(|step| first_at.is_none_or(|first| step.at < first)));
+        let (earlier, now) = (Responses::sum(last(&before, 5)), Responses::sum(last(&since, 3)));
+        Ok(Trial {
+            passed_checks: observation.replacements().map(|new| (new.droplet.id, passed(&new.droplet).len())).collect(),
+            joined_at: observation.replacements().filter_map(|new| Some(passed(&new.droplet).first()?.at)).max(),
+            errors_before: earlier.as_ref().map(Responses::error_share),
+            errors_since: now.as_ref().map(Responses::error_share),
+            response_time_before: earlier.and_then(|sum| sum.p95_ms),
+            response_time_since: now.and_then(|sum| sum.p95_ms),
+            before,
+            between,
+            since,
+            good_cpu: None,
+        })
+    }
+}
+
+/// Returns the responses in a window. There are none if the load balancer or the API does not report them.
+pub async fn read_responses(
+    cloud: &impl Cloud,
+    observation: &Observation,
+    window: Window,
+    step: Duration,
+    needs_times: bool,
+) -> Result<Vec<Responses>, CloudError> {
+    let Some(balancer) = observation.load_balancer.as_ref().filter(|balancer| balancer.forwards_http) else {
+        return Ok(Vec::new());
+    };
+    let read = |series| async move {
+        match cloud.load_balancer_series(&balancer.id, series, window).await {
+            Err(error) if error.is_not_found() => Ok(Vec::new()),
+            response => response,
+        }
+    };
+    let times = OptionFuture::from(needs_times.then(|| read(LoadBalancerSeries::ResponseTimeP95)));
+    let (rates, times) = future::join(read(LoadBalancerSeries::Responses), times).await;
+    Ok(Responses::read(&rates?, &times.transpose()?.unwrap_or_default(), step))
+}
+
+/// Returns the highest recent CPU usage of some droplets with the version to go back to. Failing ones do too little to be a measure.
+async fn read_good_cpu(cloud: &impl Cloud, rollout: &Rollout<'_>) -> Option<f64> {
+    let (observation, step) = (rollout.observation, rollout.spec.timing.metrics_step);
+    rollout.outdated().first()?;
+    let window = Window { start: observation.at - step * 4, end: observation.at };
+    let is_good =
+        |m: &&Member| observation.image_of(m) == Some(rollout.target().image) && m.droplet.created_at < window.start;
+    let good: Vec<&Member> = observation.serving().filter(is_good).take(CPU_SAMPLE).collect();
+    let mut values = Vec::new();
+    for Member { droplet, .. } in good {
+        let job = Job::Droplet {
+            id: droplet.id,
+            metrics: Vec::new(),
+            series: &[DropletSeries::Cpu],
+            window,
+            span: Span::Recent,
+        };
+        values.extend(convert::droplet(Metric::Cpu, &job::fetch(cloud, &job).await.ok()?, &droplet.size));
+    }
+    values.into_iter().map(|sample| sample.value).max_by(f64::total_cmp)
 }

@@ -157,6 +157,17 @@ pub enum Refusal {
         /// The maximum.
         max: usize,
     },
+    /// A rolling command would take out droplets that the minimum needs.
+    #[error(
+        "without {droplets}, fewer than the minimum of {min} would serve. Add a droplet with `dropscale up`, lower the minimum with \
+         `dropscale limits`, or use a smaller --batch"
+    )]
+    NoneToSpare {
+        /// Their names.
+        droplets: String,
+        /// The minimum.
+        min: usize,
+    },
     /// The base droplet alone would serve another version.
     #[error("one clone stays, because the base droplet runs another version")]
     LastOfVersion,
@@ -248,7 +259,7 @@ pub enum NotReleased {
     Waiting,
     #[error("another machine has started a release")]
     Changed,
-    #[error("{version} does not work and is taken back: {why}")]
+    #[error("{version} is rejected and taken back: {why}")]
     Rejected { version: String, why: String },
     #[error("the snapshot with the ID {id} no longer exists")]
     SnapshotDeleted { id: u64 },
@@ -267,6 +278,8 @@ pub enum NotReleased {
     GaveUp { failures: u32, class: FailureClass },
     #[error("{why}. {way_out}")]
     Blocked { why: Box<Refusal>, way_out: String },
+    #[error("the version could not be checked, because {0}. Set `clone.check`, and leave out --strict")]
+    Unchecked(crate::cluster::Unchecked),
     #[error("{version} is in use already")]
     InUse { version: String },
 }

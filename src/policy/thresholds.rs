@@ -76,13 +76,45 @@ pub struct Policy {
     pub replace_unhealthy_after: Option<Duration>,
     /// How versions are released.
     pub release: ReleasePolicy,
+    /// The percentage of server errors that is a problem if it lasts.
+    pub warn_errors: Option<f64>,
+    /// The percentage from which a disk is nearly full.
+    pub warn_disk: Option<f64>,
+    /// Whether droplets drain for as long as the load balancer lets a request take, instead of `Timing::drain`.
+    pub drains_like_balancer: bool,
 }
 
 /// How versions are released.
-#[derive(Debug, Clone, PartialEq, Default)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct ReleasePolicy {
     /// Whether a base droplet that runs another version leaves the load balancer.
     pub retires_base: bool,
+    /// By how many percentage points the new droplets' server errors may rise. Like each limit, `None` if it is off.
+    pub error_rise: Option<f64>,
+    /// The percentage of server errors that only a repair may have.
+    pub max_errors: Option<f64>,
+    /// By how many percentage points the new droplets' client errors may rise.
+    pub client_error_rise: Option<f64>,
+    /// By which factor response times may rise.
+    pub slowdown: Option<f64>,
+    /// With fewer requests, a version is not checked.
+    pub min_requests: Option<f64>,
+    /// How long a version may stay suspicious.
+    pub doubt_minutes: Option<f64>,
+}
+
+impl Default for ReleasePolicy {
+    fn default() -> Self {
+        Self {
+            retires_base: false,
+            error_rise: Some(1.0),
+            max_errors: Some(20.0),
+            client_error_rise: Some(50.0),
+            slowdown: Some(3.0),
+            min_requests: Some(100.0),
+            doubt_minutes: Some(20.0),
+        }
+    }
 }
 
 impl Default for Policy {
@@ -105,6 +137,9 @@ impl Default for Policy {
             stale_after: Duration::from_secs(600),
             replace_unhealthy_after: None,
             release: ReleasePolicy::default(),
+            warn_errors: Some(5.0),
+            warn_disk: Some(90.0),
+            drains_like_balancer: false,
         }
     }
 }

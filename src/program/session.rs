@@ -118,6 +118,14 @@ impl Session {
         }
     }
 
+    /// Returns a controller that also reads what can be a problem.
+    #[must_use]
+    pub fn status_controller(&self) -> ApiController {
+        let mut controller = self.controller();
+        controller.show(&[&SCALE_GO_METRICS.map(|(metric, _)| metric)[..], &Metric::WATCHED].concat(), Duration::ZERO);
+        controller
+    }
+
     /// Returns a controller that may change the cluster.
     #[must_use]
     pub fn scaling_controller(&self) -> ApiController {

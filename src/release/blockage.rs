@@ -85,6 +85,12 @@ impl Rollout<'_> {
             }
             Refusal::NotChanged { .. } => run("to let it serve, run", format!("{again} --retire-base=false")),
             _ if self.is_trial() => undo(),
+            // Any other version needs a place, too.
+            Refusal::NotReleased(NotReleased::SnapshotDeleted { .. })
+                if self.observation.count() >= self.policy.max =>
+            {
+                run("release another one, after making room with", self.limits_command())
+            }
             Refusal::NotReleased(NotReleased::SnapshotDeleted { .. }) => {
                 let previous =
                     self.observation.previous_version().and_then(|version| self.observation.image(version.image));

@@ -1,10 +1,13 @@
 //! Releases a version to all clones. Pure functions without I/O or clock: `scaling` carries the steps out, and `worker` drives them.
 //!
 //! `request` checks what a person asks for, before anything is written. `step` is the state machine, `rollout` knows which droplets it
-//! has to replace, and `verdict` judges the new ones. `blockage` finds the way out where it cannot go on, and `progress` has the words.
+//! has to replace, and `verdict` judges the new ones against a `baseline`. `going_back` hurries after a failure.
+//! `blockage` finds the way out where it cannot go on, and `progress` has the words.
 
+mod baseline;
 mod batches;
 mod blockage;
+mod going_back;
 pub(crate) mod moved;
 mod progress;
 mod request;
@@ -22,4 +25,4 @@ pub(crate) use request::ReleaseStart;
 pub(crate) use rollout::{Rollout, is_replaceable};
 pub(crate) use step::next_step;
 pub use step::{NextStep, StepAction, Waiting};
-pub(crate) use verdict::differences;
+pub(crate) use verdict::{JUDGED_STEPS, differences};

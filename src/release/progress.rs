@@ -103,7 +103,8 @@ impl PastRelease {
                 Some(verdict) => verdict.word(),
                 None if running.is_some_and(|release| record.belongs_to(release)) => "running",
                 None if record.kind == ReleaseKind::Release => "no verdict",
-                None => "ended",
+                None if record.minutes.is_none() => "not finished",
+                None => "done",
             };
             Self { record: record.clone(), snapshot: observation.image_name(record.version.image), result }
         };
@@ -130,9 +131,15 @@ impl NextStep {
         match self {
             Self::Do(StepAction::Restore) => format!("Putting the tags of the release back on {base}"),
             Self::Do(StepAction::Recover) => "Finishing an earlier operation".to_owned(),
-            Self::Do(StepAction::Add { replaced, .. }) => {
+            Self::Do(StepAction::Add { replaced, leaving, .. }) => {
                 let place = if replaced == observation.base.as_slice() { "beside" } else { "to replace" };
-                format!("Starting {} of {target} {place} {}", plural(replaced.len(), "droplet"), names(replaced))
+                let removal =
+                    if leaving.is_empty() { String::new() } else { format!(", and removing {} now", names(leaving)) };
+                format!(
+                    "Starting {} of {target} {place} {}{removal}",
+                    plural(replaced.len(), "droplet"),
+                    names(replaced)
+                )
             }
             Self::Do(StepAction::Judge(verdict @ Verdict::Fails(_))) => {
                 format!("Rejecting {target}: {}", verdict.reason())
@@ -153,6 +160,7 @@ impl NextStep {
             }
             Self::Wait(Waiting::Lock(refusal)) => format!("Waiting: {refusal}"),
             Self::Wait(Waiting::Start(ids)) => format!("Waiting for {} to start", names(ids)),
+            Self::Wait(Waiting::Doubt(why)) => format!("Watching {target} longer: {why}"),
             Self::Wait(Waiting::Verdict) => {
                 let new: Vec<DropletId> = observation.replacements().map(|new| new.droplet.id).collect();
                 let passed = observation.replacements().map(|new| passed_checks(new, observation)).min();
@@ -173,6 +181,9 @@ pub(crate) fn describe_end(observation: &Observation, spec: &ClusterSpec) -> Str
     let clones = || observation.members.iter().filter(|member| member.role == Role::Clone);
     let (all, current) = (clones().count(), clones().filter(|clone| !observation.is_outdated(clone, spec)).count());
     let result = match (&record.verdict, record.kind) {
+        (Some(Verdict::Fails(why @ crate::cluster::ReleaseFailure::Strict)), _) => {
+            format!("{name} stays in use: {why}")
+        }
         (Some(Verdict::Fails(why)), _) => {
             let failed = observation.version_name(&record.version);
             format!("the new version does not work, so {name} is in use again. With {failed}, {why}")
@@ -181,6 +192,10 @@ pub(crate) fn describe_end(observation: &Observation, spec: &ClusterSpec) -> Str
         _ if all == 0 => format!("{name} is in use"),
         _ if current == all => format!("{name} runs on all clones"),
         _ => format!("{name} runs on {current} of {}", plural(all, "clone")),
+    };
+    let result = match &record.verdict {
+        Some(unchecked @ Verdict::NotChecked(_)) => format!("{result}, but is {unchecked}"),
+        _ => result,
     };
     let Some(base) = observation.outdated_base() else { return result };
     let other = observation.base_image().map_or_else(|| "its own version".to_owned(), |id| observation.image_name(id));

@@ -10,6 +10,7 @@ use crate::suggest::did_you_mean;
 
 /// A release that a person starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub struct Deployment {
     /// The release as the person saw it. Its number can be outdated when it starts.
     pub release: Release,
@@ -19,6 +20,8 @@ pub struct Deployment {
     pub is_from_base: bool,
     /// Whether the snapshot was taken for this release.
     pub is_fresh: bool,
+    /// Whether a version that cannot be checked is refused.
+    pub is_strict: bool,
     /// Whether it only continues what is running.
     pub is_resumed: bool,
     /// Whether the base droplet leaves if it runs another version. `None` means as in the running release, or as configured.
@@ -95,7 +98,15 @@ impl Deployment {
 
     fn new(release: Release, observation: &Observation) -> Self {
         let snapshot = observation.image_name(release.target().image);
-        Self { release, snapshot, is_from_base: false, is_fresh: false, is_resumed: false, retires_base: None }
+        Self {
+            release,
+            snapshot,
+            is_from_base: false,
+            is_fresh: false,
+            is_strict: false,
+            is_resumed: false,
+            retires_base: None,
+        }
     }
 
     /// Allows one droplet more than the maximum if `has_extra` is set, and says what happens to the base droplet.
@@ -186,7 +197,11 @@ impl Deployment {
         let has_extra = running.release.has_extra || self.release.has_extra;
         let retires_base = self.retires_base.unwrap_or(running.record.retires_base);
         let release = Release { has_extra, ..running.release.clone() };
-        let record = ReleaseRecord { retires_base, ..running.record.clone() };
+        let record = ReleaseRecord {
+            retires_base,
+            is_strict: running.record.is_strict || self.is_strict,
+            ..running.record.clone()
+        };
         if (&release, &record) == (running.release, &running.record) && running.observation.release_backoffs.is_empty()
         {
             return Ok(ReleaseStart::Running);
@@ -221,6 +236,7 @@ impl Deployment {
             },
             base_image: if is_newest { Some(image) } else { known },
             retires_base,
+            is_strict: self.is_strict,
             returns_base: self.is_fresh && !base.attached && (retires_base || base.droplet.has_tag(RETIRED_TAG)),
             ..ReleaseRecord::implied(&release, observation.at)
         };
@@ -275,6 +291,9 @@ impl Rollout<'_> {
         if self.record.kind == ReleaseKind::Cancel {
             return Ok(());
         }
+        if let Some(why) = self.expected_unchecked().filter(|_| self.record.is_strict) {
+            return Err(NotReleased::Unchecked(why).into());
+        }
         self.check_size(self.require_image()?)?;
         if let Some((limit, (peak, _))) = self.policy.max_monthly_cost.zip(self.monthly_costs())
             && peak > f64::from(limit).max(self.observation.cost().monthly) + 0.0001
@@ -314,7 +333,8 @@ impl Rollout<'_> {
         let mut total = Some(self.observation.cost()).filter(|cost| cost.unknown == 0)?.monthly;
         let mut peak = total;
         for old in &outdated {
-            peak = peak.max(total + price);
+            // Going back can remove a clone first.
+            peak = peak.max(if self.is_going_back() { total } else { total + price });
             total += price - old.droplet.size.price?.monthly;
         }
         let has_room = self.observation.count() < self.policy.max;

@@ -83,7 +83,8 @@ impl<'a> Rollout<'a> {
     /// The clones to replace. Those that do not serve come first.
     pub fn outdated(&self) -> Vec<&'a Member> {
         let clones = self.observation.members.iter().filter(|member| is_replaceable(member, self.spec));
-        let mut outdated: Vec<&Member> = clones.filter(|clone| self.is_outdated(clone)).collect();
+        let mut outdated: Vec<&Member> =
+            clones.filter(|clone| clone.replaces.is_none() && self.is_outdated(clone)).collect();
         outdated.sort_by_key(|clone| clone.serves());
         outdated
     }
@@ -158,8 +159,17 @@ impl<'a> Rollout<'a> {
             self.room(self.needs_lasting_clone())?;
             return Ok(self.observation.base.into_iter().collect());
         }
+        let room = match self.room(false) {
+            Ok(room) => room,
+            Err(limit) => return self.clone_to_make_room().map(|id| vec![id]).ok_or(limit),
+        };
         let all = self.observation.members.iter().filter(|member| is_replaceable(member, self.spec)).count();
+        let ids = outdated.iter().map(|clone| clone.droplet.id);
+        if self.is_going_back() {
+            let can_retire = self.must_retire_base() && self.check_base_can_leave().and(self.room(true)).is_ok();
+            return Ok(ids.chain(self.observation.base.filter(|_| can_retire)).take(room).collect());
+        }
         let batch = if self.is_trial() { 1 } else { next_batch(all, all - outdated.len()) };
-        Ok(outdated.iter().take(batch.min(self.room(false)?)).map(|clone| clone.droplet.id).collect())
+        Ok(ids.take(batch.min(room)).collect())
     }
 }

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::rollout::is_removable;
-use super::verdict::{check_health, judge};
+use super::verdict::{Evidence, check_health};
 use super::{Blockage, Rollout, is_replaceable};
 use crate::cluster::{
-    Backoff, ClusterSpec, DropletId, FailureClass, Member, Nonce, Observation, RETIRED_TAG, ReleaseState, Verdict,
-    Version,
+    Backoff, ClusterSpec, DropletId, FailureClass, Member, Nonce, Observation, RETIRED_TAG, ReleaseFailure,
+    ReleaseState, Verdict, Version,
 };
 use crate::policy::{NotReleased, Policy, Refusal};
 
@@ -46,6 +46,8 @@ pub enum StepAction {
         version: Version,
         /// The droplets to replace.
         replaced: Vec<DropletId>,
+        /// Clones of a bad version that are removed without waiting for that.
+        leaving: Vec<DropletId>,
     },
     /// Store this verdict, which decides about the version in use.
     Judge(Verdict),
@@ -76,6 +78,8 @@ pub enum Waiting {
     Removal(Vec<DropletId>),
     /// The new droplets have not served long enough.
     Verdict,
+    /// More samples, because the last ones may be worse than before.
+    Doubt(ReleaseFailure),
 }
 
 /// Returns what the release does next. `own` is the caller's lock.
@@ -140,7 +144,18 @@ impl Rollout<'_> {
         let (starting, ready): (Vec<&Member>, _) = observation.replacements().partition(|new| new.is_unfinished());
         let (new, needless): (Vec<&Member>, _) = ready.into_iter().partition(|new| self.has_target(new));
         if !needless.is_empty() {
-            return self.settle(needless.into_iter().map(|new| (new, new)), StepAction::Remove);
+            let step = self.settle(needless.into_iter().map(|new| (new, new)), StepAction::Remove)?;
+            return Ok(self
+                .combine_with_addition(&step)
+                .filter(|both| self.check_backoff(both).is_ok())
+                .unwrap_or(step));
+        }
+        match self.evidence() {
+            Evidence::Against(failure) => return Ok(NextStep::Do(StepAction::Judge(Verdict::Fails(failure)))),
+            Evidence::Doubt(why) if new.iter().all(|new| new.serves()) => {
+                return Ok(NextStep::Wait(Waiting::Doubt(why)));
+            }
+            Evidence::Doubt(_) | Evidence::Fine => {}
         }
         if starting.iter().any(|new| self.has_target(new)) {
             return Ok(NextStep::Wait(Waiting::Start(ids(starting))));
@@ -154,7 +169,7 @@ impl Rollout<'_> {
             replaced.truncate(((left as usize).saturating_sub(RESERVED_REQUESTS) / REQUESTS_PER_CLONE).max(1));
         }
         if !replaced.is_empty() {
-            return Ok(NextStep::Do(StepAction::Add { version: self.target().clone(), replaced }));
+            return Ok(self.addition(replaced, &[]));
         }
         let late = ids(observation.being_created().filter(|clone| self.is_outdated(clone)));
         if !late.is_empty() {
@@ -175,7 +190,7 @@ impl Rollout<'_> {
             return Err(NotReleased::Detached { name: detached.droplet.name.clone() }.into());
         }
         if self.is_judged() {
-            return match judge(new, self.observation) {
+            return match self.judge(new) {
                 None => Ok(NextStep::Wait(Waiting::Verdict)),
                 Some(verdict @ Verdict::Fails(_)) => Ok(NextStep::Do(StepAction::Judge(verdict))),
                 Some(verdict) if self.is_trial() => Ok(NextStep::Do(StepAction::Judge(verdict))),

@@ -1,9 +1,18 @@
 //! Judges the droplets of a new version.
 
-use crate::cluster::{Health, Member, Metric, Observation, ReleaseFailure, Role, Verdict, elapsed};
+use std::time::Duration;
+
+use super::Rollout;
+use super::baseline::Baseline;
+use crate::cluster::{
+    Health, Member, Metric, Observation, ReleaseFailure, Responses, Role, Unchecked, Verdict, elapsed, last,
+};
 
 /// A new droplet must pass this many health checks in a row.
 pub const CHECKS: usize = 3;
+
+/// How many of the last samples are read during a release.
+pub(crate) const JUDGED_STEPS: u32 = 60;
 
 /// A value that is higher by this factor is worth a remark.
 const WORSE: f64 = 1.25;
@@ -58,18 +67,74 @@ pub(super) fn passed_checks(new: &Member, observation: &Observation) -> usize {
     observation.trial.as_ref().and_then(|trial| trial.passed_checks.get(&new.droplet.id)).copied().unwrap_or_default()
 }
 
-/// Returns the verdict about new droplets, or `None` as long as there is none.
-pub(super) fn judge(new: &[&Member], observation: &Observation) -> Option<Verdict> {
-    // Checks that could not be read say nothing about the droplet.
-    let is_proven = |new: &Member| observation.trial.is_none() || passed_checks(new, observation) >= CHECKS;
-    let health: Vec<_> = new.iter().map(|new| check_health(new, is_proven(new), observation)).collect();
-    if let Some(failure) = health.iter().find_map(|health| health.clone()?.err()) {
-        return Some(Verdict::Fails(failure));
+/// What the responses say about a version so far.
+pub(super) enum Evidence {
+    Fine,
+    Doubt(ReleaseFailure),
+    Against(ReleaseFailure),
+}
+
+impl Rollout<'_> {
+    /// Three bad samples in a row speak against a version. If they are only worse together, it is in doubt, but not for ever.
+    pub(super) fn evidence(&self) -> Evidence {
+        let Some(trial) = self.observation.trial.as_ref().filter(|_| self.is_judged()) else { return Evidence::Fine };
+        let (baseline, step) = (Baseline::new(trial, self), self.spec.timing.metrics_step);
+        let recent = last(&trial.since, CHECKS);
+        let Some(failure) = baseline.compare(recent) else { return Evidence::Fine };
+        if recent.len() == CHECKS && recent.iter().all(|sample| baseline.is_clearly_worse(sample)) {
+            return Evidence::Against(failure);
+        }
+        let Some(minutes) = self.policy.release.doubt_minutes else { return Evidence::Fine };
+        let doubted = (1..=trial.since.len())
+            .rev()
+            .take_while(|end| baseline.compare(last(&trial.since[..*end], CHECKS)).is_some());
+        let time = doubted.last().map(|end| elapsed(trial.since[end - 1].at, self.observation.at));
+        let patience = Duration::from_secs_f64(minutes * 60.0).min(step * (JUDGED_STEPS - 10));
+        if time >= Some(patience) { Evidence::Against(failure) } else { Evidence::Doubt(failure) }
     }
-    let trial = observation.trial.as_ref().filter(|_| !health.contains(&None))?;
-    // Without earlier requests, every error counts.
-    let (before, since) = (trial.errors_before.unwrap_or_default(), trial.errors_since.unwrap_or_default());
-    let share = new.len() as f64 / observation.serving().count().max(1) as f64;
-    let is_worse = since - before > share / 2.0;
-    Some(if is_worse { Verdict::Fails(ReleaseFailure::Errors { before, since }) } else { Verdict::Works })
+
+    /// Returns the verdict about new droplets against which the responses say nothing, or `None` as long as there is none.
+    pub(super) fn judge(&self, new: &[&Member]) -> Option<Verdict> {
+        let observation = self.observation;
+        // Checks that could not be read say nothing about the droplet.
+        let is_proven = |new: &Member| observation.trial.is_none() || passed_checks(new, observation) >= CHECKS;
+        let health: Vec<_> = new.iter().map(|new| check_health(new, is_proven(new), observation)).collect();
+        if let Some(failure) = health.iter().find_map(|health| health.clone()?.err()) {
+            return Some(Verdict::Fails(failure));
+        }
+        let trial = observation.trial.as_ref().filter(|_| !health.contains(&None))?;
+        let samples = &trial.since[trial.since.partition_point(|sample| Some(sample.at) < trial.joined_at)..];
+        // The first sample is only partly theirs, so it cannot show a clear failure. Responses can also arrive later than checks.
+        let needed = CHECKS + usize::from(self.policy.release.doubt_minutes.is_none());
+        let may_come = !(trial.before.is_empty() && samples.is_empty())
+            && new.iter().any(|new| passed_checks(new, observation) < needed + 2);
+        if samples.len() < needed && may_come {
+            return None;
+        }
+        let (baseline, sum) = (Baseline::new(trial, self), Responses::sum(last(samples, CHECKS)));
+        let requests = sum.map_or(0.0, |sum| sum.all * baseline.share);
+        Some(match self.unchecked(requests) {
+            Some(_) if self.record.is_strict && self.is_trial() => Verdict::Fails(ReleaseFailure::Strict),
+            Some(why) => Verdict::NotChecked(why),
+            None => Verdict::Works { requests, before: baseline.errors_before(), since: sum?.error_share() },
+        })
+    }
+
+    /// Says why a trial that starts now will not be able to judge the responses.
+    pub fn expected_unchecked(&self) -> Option<Unchecked> {
+        let recent = self.observation.recent_responses(&self.spec.timing);
+        let all = recent.map_or(f64::INFINITY, |recent| recent.iter().map(|sample| sample.all).sum());
+        self.unchecked(all / (self.observation.serving().count() + 1) as f64).filter(|_| self.is_trial())
+    }
+
+    fn unchecked(&self, requests: f64) -> Option<Unchecked> {
+        let limits = &self.policy.release;
+        if self.observation.load_balancer.as_ref().is_some_and(|balancer| !balancer.forwards_http) {
+            Some(Unchecked::NoHttp)
+        } else if limits.error_rise.is_none() {
+            Some(Unchecked::Off)
+        } else {
+            (requests < limits.min_requests.unwrap_or(1.0)).then_some(Unchecked::FewRequests)
+        }
+    }
 }

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures::{FutureExt, future};
+use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, sleep};
 
 use super::run::lock;
 use super::work::DropletWork;
 use crate::cloud::{Cloud, CloudError, Usage};
-use crate::cluster::{Droplet, DropletId, LoadBalancer};
+use crate::cluster::{Droplet, DropletId, LoadBalancer, Observation, ReleaseState};
 use crate::observe::health::{self, Checked};
 
 /// An operation on more clones is a batch.
@@ -23,7 +25,7 @@ impl<C: Cloud> DropletWork<'_, C> {
     }
 
     /// Waits for the turn of this clone in a large step of a release.
-    pub async fn wait_for_turn(&self) {
+    pub async fn wait_for_turn(&self, observation: &Observation) {
         if self.run.is_release() && self.index > FEW_CLONES {
             let is_busy = |usage: Usage| usage.minute_left < usage.minute_limit / 2;
             let _turn = self.run.turn.lock().await;
@@ -31,8 +33,25 @@ impl<C: Cloud> DropletWork<'_, C> {
             while is_busy(self.run.cloud.usage()) && Instant::now() < deadline {
                 sleep(self.run.spec.timing.step_poll).await;
             }
-            sleep(self.run.spec.timing.step_poll * STAGGER_STEPS).await;
+            let is_urgent = observation.release.as_ref().is_some_and(|release| release.state == ReleaseState::Rejected);
+            let step = self.run.spec.timing.step_poll;
+            sleep(if is_urgent { step / 4 } else { step * STAGGER_STEPS }).await;
         }
+    }
+
+    /// Adds a clone with one of the places in which DigitalOcean creates droplets. A release hands it on as soon as the clone has booted.
+    pub async fn holding<T>(
+        &self,
+        mut place: Option<SemaphorePermit<'_>>,
+        mut addition: impl Future<Output = T> + Unpin,
+    ) -> T {
+        future::poll_fn(|context| {
+            let result = addition.poll_unpin(context);
+            let phase = lock(&self.run.state).clones.get(self.index).and_then(|clone| Some(clone.current()?.phase));
+            place.take_if(|_| self.run.is_release() && phase == Some(super::Phase::Health));
+            result
+        })
+        .await
     }
 
     /// How old an observation may be that another clone has read. A release decides for all of its clones together.

@@ -8,7 +8,7 @@ use serde::ser::{Serialize, SerializeStruct, Serializer};
 use shell_words::quote;
 
 use crate::cluster::{
-    Droplet, DropletId, MassFailure, Problem, dollars, format_duration, format_time_left, plural, short_list,
+    Droplet, DropletId, MassFailure, Metric, Problem, dollars, format_duration, format_time_left, plural, short_list,
 };
 use crate::policy::Limits;
 
@@ -44,6 +44,20 @@ pub enum FindingKind {
     },
     /// More than half of the droplets fail the health check.
     MassFailure(MassFailure),
+    /// Many responses are server errors.
+    ServerErrors {
+        /// Their share.
+        percent: f64,
+        /// The version that was released within the last hour, if it can be taken back.
+        released: Option<String>,
+    },
+    /// The droplet's disk is nearly full.
+    DiskFull {
+        /// Its usage.
+        percent: f64,
+    },
+    /// `run --rolling` was interrupted while the droplet was outside the load balancer.
+    LeftOut,
     /// Several droplets have the same name.
     DuplicateName {
         /// The name.
@@ -187,6 +201,17 @@ pub struct Finding {
     pub is_removable: bool,
 }
 
+impl FindingKind {
+    /// The metric whose value is the problem.
+    pub(crate) fn metric(&self) -> Option<Metric> {
+        match self {
+            Self::ServerErrors { .. } => Some(Metric::Errors),
+            Self::DiskFull { .. } => Some(Metric::Disk),
+            _ => None,
+        }
+    }
+}
+
 /// Identifies a finding from one refresh to the next, although its numbers change.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct FindingKey {
@@ -233,6 +258,7 @@ impl Finding {
             FindingKind::Release(found) => found.level(),
             FindingKind::MassFailure(_)
             | FindingKind::DetachedTogether
+            | FindingKind::ServerErrors { .. }
             | FindingKind::Problem(Problem::UnknownTag { .. } | Problem::SnapshotDeleted { .. }) => Level::Error,
             FindingKind::Problem(problem) if problem.is_misconfiguration() => Level::Error,
             FindingKind::Problem(Problem::SeveralSnapshots { .. } | Problem::NotReleased { .. })
@@ -356,6 +382,16 @@ impl FindingGroup<'_> {
                 format!("the cluster has {}{guests}, more than the maximum of {max}", plural(*count, "droplet"))
             }
             FindingKind::MassFailure(failure) => failure.to_string(),
+            FindingKind::ServerErrors { percent, released } => {
+                let after =
+                    released.as_ref().map(|version| format!(" after the release of {version}")).unwrap_or_default();
+                format!("{percent:.1}% of all responses are server errors{after}")
+            }
+            FindingKind::DiskFull { percent } if self.0.len() == 1 => {
+                format!("the disk of {who} is {percent:.0}% full")
+            }
+            FindingKind::DiskFull { .. } => format!("the disks of {who} are nearly full"),
+            FindingKind::LeftOut => format!("a rolling command was interrupted on {who}"),
             FindingKind::DuplicateName { name, count } => format!("{count} droplets are named {name}"),
             FindingKind::DropletsOutsideCluster { droplets } => {
                 format!("the load balancer has droplets outside the cluster ({})", short_list(droplets, |id| *id))
@@ -433,6 +469,9 @@ impl FindingGroup<'_> {
             }
             FindingKind::TooManyDroplets { .. } => "Autoscaling removes clones until the maximum is reached.",
             FindingKind::MassFailure(_) => "Autoscaling removes nothing until it passes.",
+            FindingKind::ServerErrors { .. } => "Requests of users fail.",
+            FindingKind::DiskFull { .. } => "Writing will fail soon.",
+            FindingKind::LeftOut => "The command may have run. It is not repeated.",
             FindingKind::DuplicateName { .. } => "Commands need an ID to tell them apart.",
             FindingKind::DropletsOutsideCluster { .. } => "They get requests, but are neither counted nor measured.",
             FindingKind::FirewallGap { protects_serving: true, .. } => "A clone still runs while its connections end.",
@@ -495,6 +534,12 @@ impl FindingGroup<'_> {
                 "to scale automatically, run `dropscale auto --watch`".to_owned()
             }
             FindingKind::NobodyScales { host, .. } => format!("check `dropscale auto --watch` on {host}"),
+            FindingKind::ServerErrors { released: Some(_), .. } => {
+                "to go back, run `dropscale deploy --undo`".to_owned()
+            }
+            FindingKind::ServerErrors { .. } => "find the cause with `dropscale logs`".to_owned(),
+            FindingKind::DiskFull { .. } => self.with_command("free some space"),
+            FindingKind::LeftOut => format!("run `dropscale doctor --fix` to put {them} back"),
             FindingKind::OtherLimits { .. } => "use the same `min` and `max` on both machines".to_owned(),
             FindingKind::Paused { .. } => "run `dropscale resume` to end the pause".to_owned(),
             FindingKind::TemporaryLimits { .. } => "run `dropscale limits --end` to end them now".to_owned(),

@@ -7,14 +7,20 @@ use std::time::Duration;
 use shell_words::quote;
 
 use crate::cluster::{
-    ClusterSpec, DETACHED_TAG, Droplet, DropletId, DropletStatus, Health, Member, Observation, RETIRED_TAG, Role,
-    elapsed,
+    ClusterSpec, DETACHED_TAG, Droplet, DropletId, DropletStatus, Health, Member, Metric, Observation, RETIRED_TAG,
+    ReleaseKind, Responses, Role, elapsed,
 };
 use crate::policy::{Limits, Policy};
 use crate::release::deploy_command;
 
 use super::operations::{attach_command, power_on_command};
 use super::{Finding, FindingKind, release_findings};
+
+/// Fewer server errors are no problem, whatever their share.
+const FEW_ERRORS: f64 = 10.0;
+
+/// For this long, a release is the first suspect.
+const RECENT_RELEASE: Duration = Duration::from_secs(3600);
 
 /// Returns everything that is wrong, the most important first.
 #[must_use]
@@ -24,13 +30,14 @@ pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
         .chain(check_cluster(observation, policy))
         .chain(check_base_tags(observation, spec, policy))
         .chain(release_findings::check(observation, spec, policy))
+        .chain(check_errors(observation, spec, policy))
         .chain(check_presences(observation))
         .map(Finding::for_cluster)
         .chain(check_load_balancer(observation, spec))
         .chain(check_health(observation))
         .chain(firewall_gaps(observation, spec))
         .collect();
-    findings.extend(observation.members.iter().flat_map(|member| check_droplet(member, observation, spec)));
+    findings.extend(observation.members.iter().flat_map(|member| check_droplet(member, observation, spec, policy)));
     // One clone may have been taken out in the control panel. Several at once are the work of a program.
     let stray: BTreeSet<DropletId> = observation.stray_clones(spec).map(|clone| clone.droplet.id).collect();
     for finding in findings.iter_mut().filter(|finding| finding.kind == FindingKind::Detached && stray.len() > 1) {
@@ -70,6 +77,27 @@ pub fn other_limits(observation: &Observation, configured: &Policy) -> Option<Fi
     let limits = (scaler.min, scaler.max);
     let finding = || Finding::for_cluster(FindingKind::OtherLimits { host: scaler.host.clone(), limits, own });
     (limits != own).then(finding)
+}
+
+/// Finds server errors that have lasted for three samples.
+fn check_errors(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Option<FindingKind> {
+    let (recent, limit) = (observation.recent_responses(&spec.timing)?, policy.warn_errors? / 100.0);
+    let is_lasting = recent.len() == 3 && recent.iter().all(|step| step.error_share() > limit);
+    let percent =
+        Responses::sum(recent).filter(|sum| is_lasting && sum.server_errors >= FEW_ERRORS)?.error_share() * 100.0;
+    let release = observation.release_record().filter(|record| {
+        let is_recent = record.ended_at().is_some_and(|end| elapsed(end, observation.at) <= RECENT_RELEASE);
+        record.kind == ReleaseKind::Release && !record.has_failed() && (is_recent || observation.releasing.is_some())
+    });
+    Some(FindingKind::ServerErrors {
+        percent,
+        released: release.map(|record| observation.version_name(&record.version)),
+    })
+}
+
+fn check_disk(member: &Member, policy: &Policy) -> Option<FindingKind> {
+    let percent = member.readings.get(&Metric::Disk)?.value;
+    (percent >= policy.warn_disk?).then_some(FindingKind::DiskFull { percent })
 }
 
 fn check_load_balancer(observation: &Observation, spec: &ClusterSpec) -> Option<Finding> {
@@ -128,12 +156,14 @@ fn check_base_tags(observation: &Observation, spec: &ClusterSpec, policy: &Polic
     found
 }
 
-fn check_droplet(member: &Member, observation: &Observation, spec: &ClusterSpec) -> Vec<Finding> {
+fn check_droplet(member: &Member, observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Finding> {
     let droplet = &member.droplet;
-    if member.is_unfinished() {
+    if member.is_unfinished() || member.is_rolling() {
         let kind = if member.is_being_created(observation.at) {
             let since = Duration::from_secs(elapsed(droplet.created_at, observation.at).as_secs());
             FindingKind::BeingCreated { since, usual: observation.creation_time }
+        } else if member.is_rolling() {
+            FindingKind::LeftOut
         } else if member.is_draining() {
             FindingKind::PartlyRemoved
         } else {
@@ -146,6 +176,7 @@ fn check_droplet(member: &Member, observation: &Observation, spec: &ClusterSpec)
         foreign_operation_tag(droplet),
         check_serving(member, observation, spec),
         check_metrics(member, spec),
+        check_disk(member, policy),
         (member.role == Role::Guest).then_some(FindingKind::Guest),
         (observation.releasing.is_none() && observation.is_outdated(member, spec)).then_some(FindingKind::Outdated),
         has_other_version(member, observation, spec).then_some(FindingKind::BaseNotReplaced),
@@ -179,6 +210,7 @@ fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Op
         FindingKind::NoMetrics { silent_for: Some(_) } => droplet.ssh_command("systemctl restart do-agent"),
         FindingKind::NoMetrics { silent_for: None } => droplet.install_agent_command(),
         FindingKind::ForeignOperationTag { tag } => format!("doctl compute droplet untag {id} --tag-name {tag}"),
+        FindingKind::DiskFull { .. } => dropscale("ssh"),
         FindingKind::Guest => dropscale("adopt"),
         _ => return None,
     })

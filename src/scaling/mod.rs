@@ -36,7 +36,7 @@ pub use housekeeping::{delete_tags, expired_tags, has_recent_unused_tags, unused
 pub use lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
 pub use operation::{Operation, OperationKind};
 pub use operations::{
-    Change, Selection, change_to_count, has_unfinished, new_droplet, removal_requests, unfinished_clones,
+    Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests, unfinished_clones,
 };
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};

@@ -35,6 +35,8 @@ pub enum Phase {
     Delete,
     /// Deletes the tags of the operation.
     Cleanup,
+    /// `run --rolling`: runs the command.
+    Command,
 }
 
 impl Phase {
@@ -53,6 +55,7 @@ impl Phase {
             Self::Shutdown => "shutting down",
             Self::Delete => "deleting",
             Self::Cleanup => "cleaning up",
+            Self::Command => "running the command",
         }
     }
 
@@ -68,7 +71,7 @@ impl Phase {
             Self::Drain => Some(("drained", "draining")),
             Self::Shutdown => Some(("stopped", "stopping")),
             Self::Delete => Some(("deleted", "deleting")),
-            Self::Lock | Self::Mark | Self::Cleanup => None,
+            Self::Lock | Self::Mark | Self::Cleanup | Self::Command => None,
         }
     }
 
@@ -79,7 +82,7 @@ impl Phase {
             Self::Lock => timing.lock_settle * 10,
             Self::Create => timing.create,
             Self::Boot => timing.boot,
-            Self::Attach | Self::Detach | Self::Mark | Self::Cleanup => timing.attach,
+            Self::Attach | Self::Detach | Self::Mark | Self::Cleanup | Self::Command => timing.attach,
             Self::Health => timing.health_known(),
             Self::Drain => timing.drain,
             Self::Shutdown => timing.shutdown,
@@ -96,7 +99,7 @@ impl Phase {
             Self::Boot => timing.boot / 6,
             Self::Attach | Self::Detach => timing.attach / 20,
             Self::Health => timing.health / 4,
-            Self::Mark | Self::Cleanup => timing.lock_settle,
+            Self::Mark | Self::Cleanup | Self::Command => timing.lock_settle,
             Self::Drain => timing.drain,
             Self::Shutdown => timing.shutdown / 4,
             Self::Delete => timing.delete / 12,

@@ -3,7 +3,9 @@
 use super::result::Stop;
 use super::work::DropletWork;
 use crate::cloud::Cloud;
-use crate::cluster::{Backoff, DropletId, Observation, Release, ReleaseRecord, parse_releasing, parse_replaces};
+use crate::cluster::{
+    Backoff, DropletId, Observation, Release, ReleaseRecord, elapsed, parse_releasing, parse_replaces,
+};
 use crate::policy::Refusal;
 
 /// How many releases the cluster's history has.
@@ -52,6 +54,16 @@ impl<C: Cloud> DropletWork<'_, C> {
             }
         }
         Ok(number)
+    }
+
+    /// Adds to the record how long the release took.
+    pub async fn record_end(&self, record: &ReleaseRecord, base: DropletId) -> Result<(), Stop> {
+        if record.minutes.is_none() {
+            let minutes = elapsed(record.at, self.run.cloud.clock().now()).as_secs().div_ceil(60).try_into().ok();
+            self.tag(&ReleaseRecord { minutes, ..record.clone() }.tag(&self.run.spec.clone_prefix), base).await?;
+            self.run.attempt(self.run.cloud.delete_tag(&record.tag(&self.run.spec.clone_prefix))).await;
+        }
+        Ok(())
     }
 
     /// Deletes the tags that only a running release needs. The release itself stays.

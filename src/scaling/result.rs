@@ -108,6 +108,10 @@ impl Done {
         Self { version: Some(version.to_owned()), ..self }
     }
 
+    pub fn has_remark(&self) -> bool {
+        self.remark.is_some()
+    }
+
     pub fn is(&self, what: Achievement) -> bool {
         self.what == what
     }

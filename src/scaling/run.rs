@@ -138,16 +138,27 @@ impl<C: Cloud> Run<C> {
         (0..count).map(|index| DropletWork { run: self, index }).collect()
     }
 
+    /// Starts the work on the existing droplets of a plan.
+    pub fn work_on_planned<'a>(
+        &self,
+        plan: &Plan,
+        observation: &'a Observation,
+    ) -> Vec<(DropletWork<'_, C>, &'a Member)> {
+        let members: Vec<&Member> =
+            plan.existing().iter().filter_map(|planned| observation.member(planned.droplet)).collect();
+        let work = self.work_on(members.iter().map(|member| (Some(member.droplet.id), member.droplet.name.clone())));
+        work.into_iter().zip(members).collect()
+    }
+
     /// Locks the cluster, and works on the only droplet of the plan.
     pub async fn work_on_one(
         &self,
         work: impl AsyncFnOnce(&DropletWork<'_, C>, &Observation, &Member) -> DropletResult,
     ) -> Result<Vec<DropletResult>, Stop> {
         let (observation, planned) = self.start().lock_cluster().await?;
-        let droplets =
-            self.work_on(planned.existing().iter().map(|droplet| (Some(droplet.droplet), droplet.name.clone())));
-        let member = planned.existing().first().and_then(|droplet| observation.member(droplet.droplet));
-        let Some((droplet, member)) = droplets.first().zip(member) else { return Ok(Vec::new()) };
+        let Some((droplet, member)) = &self.work_on_planned(&planned, &observation).pop() else {
+            return Ok(Vec::new());
+        };
         Ok(vec![droplet.end(work(droplet, &observation, member).await)])
     }
 

@@ -1,5 +1,7 @@
 //! Puts droplets behind the load balancer and takes them out.
 
+use std::time::Duration;
+
 use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{
     Droplet, DropletId, FailureClass, Health, LoadBalancer, Membership, Observation, format_duration,
@@ -47,6 +49,9 @@ impl<C: Cloud> DropletWork<'_, C> {
         let others = observation.serving().map(|member| &member.droplet).filter(|other| other.id != droplet.id);
         let droplets: Vec<&Droplet> = others.chain([droplet]).collect();
         let mut responses_without_health = 0_u32;
+        // A result from before a command says nothing about the droplet after it.
+        let returned_at =
+            matches!(self.run.operation.change, super::Change::Roll(_)).then(|| self.run.cloud.clock().now());
         let mut last_health = Health::Unknown;
         let interval = timing.step_poll.max(timing.metrics_step / 8);
         let result = self
@@ -58,7 +63,8 @@ impl<C: Cloud> DropletWork<'_, C> {
                     let health_by_droplet = response?;
                     responses_without_health =
                         if health_by_droplet.is_empty() { responses_without_health + 1 } else { 0 };
-                    last_health = health_by_droplet.get(&droplet.id).map_or(Health::Unknown, |checked| checked.health);
+                    let checked = health_by_droplet.get(&droplet.id).filter(|checked| Some(checked.at) > returned_at);
+                    last_health = checked.map_or(Health::Unknown, |checked| checked.health);
                     let is_known =
                         last_health == Health::Healthy || responses_without_health >= MAX_RESPONSES_WITHOUT_HEALTH;
                     Ok(is_known.then_some(last_health))
@@ -79,6 +85,12 @@ impl<C: Cloud> DropletWork<'_, C> {
             }
             Err(stop) => Err(stop),
         }
+    }
+
+    /// How long the requests of a droplet may take after it has left the load balancer.
+    pub fn drain_time(&self, balancer: Option<&LoadBalancer>) -> Duration {
+        let of_balancer = balancer.and_then(|balancer| balancer.request_timeout);
+        of_balancer.filter(|_| self.run.policy.drains_like_balancer).unwrap_or(self.run.spec.timing.drain)
     }
 
     /// Takes a droplet out of the load balancer, and waits until it is out.

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::cloud::CloudErrorKind;
-use crate::cluster::{Problem, ReleaseKind, ReleaseState, elapsed, short_list};
+use crate::cluster::{Metric, Problem, ReleaseKind, ReleaseState, Verdict, elapsed, short_list};
 use crate::config::NotifyEvent;
 use crate::policy::{Reason, Refusal};
 use crate::scaling::FindingKind;
@@ -70,10 +70,10 @@ impl Alerts {
     /// Returns what is new. Call it every few seconds.
     pub fn update(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Notification> {
         let updated_at = std::mem::replace(&mut self.updated_at, now);
-        if cluster.connection != ConnectionState::Live || cluster.is_operating() {
-            // Whether these events are over is not known yet.
-            let continuing = self.alerts.values_mut().filter(|alert| alert.last_seen == updated_at);
-            continuing.for_each(|alert| alert.last_seen = now);
+        for ((event, _), alert) in &mut self.alerts {
+            if alert.last_seen == updated_at && may_continue(*event, cluster) {
+                alert.last_seen = now;
+            }
         }
         for (key, text) in current(cluster) {
             let new = Alert { since: now, last_seen: now, text: String::new(), notified_at: None, is_open: false };
@@ -125,6 +125,15 @@ impl Alert {
     }
 }
 
+/// Returns true if it is not known yet whether an event is over.
+fn may_continue(event: NotifyEvent, cluster: &ClusterState) -> bool {
+    let errors = cluster.observation.as_ref().and_then(|seen| seen.cluster_readings.get(&Metric::Errors));
+    let may_fail = cluster.policy.warn_errors.is_some_and(|limit| errors.is_none_or(|errors| errors.value > limit));
+    cluster.connection != ConnectionState::Live
+        || cluster.is_operating()
+        || (event == NotifyEvent::ServerErrors && may_fail)
+}
+
 /// Returns the events that are going on.
 fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
     let mut found = BTreeMap::new();
@@ -148,6 +157,8 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
             {
                 add(NotifyEvent::CannotScale, None, finding.text());
             }
+            FindingKind::ServerErrors { .. } => add(NotifyEvent::ServerErrors, None, finding.text()),
+            FindingKind::DiskFull { .. } => add(NotifyEvent::DiskFull, finding.droplet.map(|id| id.0), finding.text()),
             FindingKind::Release(_) => add(NotifyEvent::ReleaseProblem, None, finding.text()),
             FindingKind::DetachedTogether
             | FindingKind::MassFailure(_)
@@ -164,11 +175,16 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
         && let Some(record) = observation.release_record().filter(|record| record.kind != ReleaseKind::Repair)
     {
         let (number, in_use) = (Some(record.id.into()), observation.image_name(release.in_use.image));
+        let result = if matches!(record.verdict, Some(Verdict::NotChecked(_))) { "is not checked" } else { "works" };
         let why = record.verdict.map(|verdict| format!(" ({})", verdict.reason())).unwrap_or_default();
         match release.state {
             ReleaseState::Trial => {}
             ReleaseState::Accepted => {
-                add(NotifyEvent::ReleaseAccepted, number, format!("{in_use} works and replaces the other clones"));
+                add(
+                    NotifyEvent::ReleaseAccepted,
+                    number,
+                    format!("{in_use} {result} and replaces the other clones{why}"),
+                );
             }
             ReleaseState::Rejected => {
                 let other = observation.image_name(release.other.image);
@@ -255,6 +271,26 @@ mod tests {
             state
         };
         assert_eq!(sent(state), [(5, "release_accepted"), (20, "release_rejected")]);
+    }
+
+    #[test]
+    fn errors_and_full_disks_are_reported_until_they_are_known_to_be_over() {
+        let state = |minute| {
+            let mut state = cluster(Fixture::new(3));
+            let kinds =
+                [FindingKind::ServerErrors { percent: 66.0, released: None }, FindingKind::DiskFull { percent: 95.0 }];
+            state.findings = kinds
+                .into_iter()
+                .filter(|_| minute < 10)
+                .map(crate::scaling::Finding::for_cluster)
+                .collect::<Vec<_>>()
+                .into();
+            let known = (minute >= 30).then(|| (Metric::Errors, crate::cluster::Reading { value: 0.1, at: now() }));
+            std::sync::Arc::make_mut(state.observation.as_mut().unwrap()).cluster_readings =
+                known.into_iter().collect();
+            state
+        };
+        assert_eq!(sent(state), [(0, "server_errors"), (0, "disk_full"), (14, "recovered"), (34, "recovered")]);
     }
 
     #[test]

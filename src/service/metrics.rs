@@ -58,7 +58,7 @@ const ALWAYS: [Family<ClusterState>; 4] = [
 ];
 
 /// Metrics that are absent if the last data is too old.
-const CURRENT: [Family<ClusterState>; 15] = [
+const CURRENT: [Family<ClusterState>; 17] = [
     family("dropscale_droplets", "Droplets in the cluster.", |c| seen(c, |seen| seen.count() as f64)),
     family("dropscale_droplets_serving", "Droplets that serve requests.", |c| {
         seen(c, |seen| seen.serving().count() as f64)
@@ -93,6 +93,12 @@ const CURRENT: [Family<ClusterState>; 15] = [
     }),
     family("dropscale_response_time_p95_seconds", "The time in which droplets answer 95% of the requests.", |c| {
         mean(c, Metric::ResponseTime, 0.001)
+    }),
+    family("dropscale_server_error_ratio", "Responses with a status of 5xx, from 0 to 1.", |c| {
+        mean(c, Metric::Errors, 0.01)
+    }),
+    family("dropscale_disk_usage_max_ratio", "The usage of the fullest disk, from 0 to 1.", |c| {
+        known(c.observation.as_ref().and_then(|seen| Some(seen.fullest_disk()?.1 / 100.0)))
     }),
 ];
 

@@ -7,6 +7,9 @@ use super::machine::Response;
 /// The project of all load balancers.
 pub const PROJECT: &str = "4e1bfbc3-dc3e-41f2-a18f-1b4d7ba71679";
 
+/// How long a request may take.
+pub const IDLE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
+
 /// A load balancer.
 #[derive(Debug, Clone)]
 pub struct Balancer {
@@ -56,6 +59,8 @@ pub struct Traffic {
     pub requests_per_second: f64,
     /// Successful responses per second.
     pub responses_per_second: f64,
+    /// Responses per second with a status of 4xx. The rest are server errors.
+    pub client_errors_per_second: f64,
     /// The 95th percentile of the response time.
     pub p95_s: f64,
 }

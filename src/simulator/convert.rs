@@ -81,6 +81,7 @@ pub fn to_load_balancer(balancer: &Balancer, now_ms: i64) -> LoadBalancer {
         membership: balancer.tag.clone().map_or(Membership::ById, Membership::ByTag),
         members: balancer.members.keys().map(|id| DropletId(*id)).collect(),
         forwards_http: !balancer.is_network,
+        request_timeout: Some(super::balancer::IDLE_TIMEOUT),
         health_check: Some(Box::new(HealthCheck {
             protocol: "http".to_owned(),
             port: balancer.health_port,

@@ -70,6 +70,10 @@ pub struct Machine {
 }
 
 impl Machine {
+    pub(super) fn fill_disk(&mut self, share: f64) {
+        self.metrics.disk_free = self.metrics.disk_size * (1.0 - share);
+    }
+
     /// Returns a machine that has just booted.
     #[must_use]
     pub fn new(vcpus: u32, memory_mib: u64, disk_gib: u64, seed: u64, load_smoothing_s: f64) -> Self {

@@ -25,6 +25,7 @@ mod telemetry;
 mod workload;
 mod world;
 
+pub use balancer::Traffic;
 pub use balancer::{Balancer, Member};
 pub use clock::TokioClock;
 pub use cloud::SimulatedCloud;

@@ -174,8 +174,12 @@ impl Telemetry {
                     all.entry(None).or_default().push((*at, traffic.p95_s));
                 }
                 LoadBalancerSeries::Responses if traffic.requests_per_second > 0.0 => {
-                    let failed = traffic.requests_per_second - traffic.responses_per_second;
-                    for (code, rate) in [("2xx", traffic.responses_per_second), ("5xx", failed.max(0.0))] {
+                    let failed =
+                        traffic.requests_per_second - traffic.responses_per_second - traffic.client_errors_per_second;
+                    let refused = Some(("4xx", traffic.client_errors_per_second)).filter(|(_, rate)| *rate > 0.0);
+                    for (code, rate) in
+                        [("2xx", traffic.responses_per_second), ("5xx", failed.max(0.0))].into_iter().chain(refused)
+                    {
                         all.entry(Some(("code", code.to_owned()))).or_default().push((*at, rate));
                     }
                 }
@@ -295,7 +299,7 @@ mod tests {
     fn without_responses_there_is_no_response_time() {
         let mut telemetry = Telemetry::new(120, 1_000_000, 0);
         for (at, responses_per_second) in [(0, 8.0), (120, 0.0)] {
-            let traffic = Traffic { requests_per_second: 10.0, responses_per_second, p95_s: 0.2 };
+            let traffic = Traffic { requests_per_second: 10.0, responses_per_second, p95_s: 0.2, ..Traffic::default() };
             telemetry.record_balancer(at, "lb", (traffic, Vec::new()));
         }
         let range = Range { start: 0, end: 600, arrived_until: 600 };

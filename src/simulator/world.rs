@@ -68,6 +68,7 @@ pub struct Admission {
 }
 
 type Injection = Box<dyn FnMut(&Call) -> ApiFault + Send>;
+type Meter = Box<dyn FnMut(&World) -> super::Traffic + Send>;
 type Observer = Box<dyn FnMut(&Call, &World) + Send>;
 
 /// A simulated account.
@@ -106,6 +107,7 @@ pub struct World {
     next_sample_ms: i64,
     limits: Limits,
     injection: Option<Injection>,
+    meter: Option<Meter>,
     before_call: Option<Observer>,
     after_call: Option<Observer>,
     log: Option<Vec<Call>>,
@@ -157,6 +159,11 @@ impl World {
     /// Lets `injection` choose a fault for each call. The faults of the scenario apply to the other calls.
     pub fn inject(&mut self, injection: impl FnMut(&Call) -> ApiFault + Send + 'static) {
         self.injection = Some(Box::new(injection));
+    }
+
+    /// Lets `meter` supply each sample of the load balancer's traffic, for example from a real one.
+    pub fn measure_traffic(&mut self, meter: impl FnMut(&Self) -> super::Traffic + Send + 'static) {
+        self.meter = Some(Box::new(meter));
     }
 
     /// Removes the injection.

@@ -130,6 +130,7 @@ fn present_participle(phase: Phase, is_removed: bool) -> &'static str {
         Phase::Health => "checking",
         Phase::Attach | Phase::Cleanup => "joining",
         Phase::Mark | Phase::Detach | Phase::Drain => "draining",
+        Phase::Command => "running",
         Phase::Shutdown => "stopping",
         Phase::Delete => "deleting",
     }

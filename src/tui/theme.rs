@@ -253,7 +253,7 @@ pub struct MetricLimits {
     pub metric: Metric,
     /// The target.
     pub target: Option<f64>,
-    /// The scale-up threshold.
+    /// The scale-up threshold, or the value that is a problem.
     pub up: Option<f64>,
     /// The scale-down threshold.
     pub down: Option<f64>,
@@ -269,7 +269,12 @@ impl MetricLimits {
         let target = policy.targets.get(&metric).copied();
         let threshold =
             |all: &crate::policy::Thresholds| all.get(&metric).copied().filter(|_| policy.targets.is_empty());
-        Self { metric, target, up: threshold(&policy.scale_up), down: threshold(&policy.scale_down) }
+        let up = match metric {
+            Metric::Errors => policy.warn_errors,
+            Metric::Disk => policy.warn_disk,
+            _ => threshold(&policy.scale_up),
+        };
+        Self { metric, target, up, down: threshold(&policy.scale_down) }
     }
 
     /// Returns the value beyond which the cluster scales up.
@@ -307,6 +312,7 @@ impl MetricLimits {
         };
         let is_percent = self.metric.unit() == crate::cluster::Unit::Percent;
         let top = match limit {
+            _ if self.metric == Metric::Errors => (highest * 1.15).max(limit.unwrap_or(1.0) * 1.35),
             // A single peak must not flatten the rest.
             Some(limit) => (highest * 1.05).clamp(limit * 1.35, limit * MAX_TOP),
             None if is_percent => 100.0,

@@ -231,7 +231,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
     fn refresh(&mut self) {
         let Some(mut controller) = self.controller.take() else { return };
         self.must_refresh = false;
-        controller.show(if self.inbox.is_focused { &Metric::ALL } else { &[] }, self.history_range);
+        controller.show(if self.inbox.is_focused { &Metric::ALL } else { &Metric::WATCHED }, self.history_range);
         if mem::take(&mut self.must_clear_name_cache) {
             controller.clear_name_cache();
         }

@@ -268,7 +268,9 @@ impl<C: Cloud, S: Future<Output = ()> + Clone> ReleaseDriver<'_, C, S> {
             NextStep::Wait(waiting) => {
                 let is_pause = matches!(waiting, Waiting::Pause(_));
                 // What scaling does meanwhile is no progress of the release.
-                self.blocked_since.take_if(|_| is_pause || observation.replacements().next().is_some());
+                self.blocked_since.take_if(|_| {
+                    is_pause || matches!(waiting, Waiting::Doubt(_)) || observation.replacements().next().is_some()
+                });
                 self.say_once(if is_pause { "pause" } else { &text }, &text);
             }
             NextStep::Do(_) | NextStep::Ended => {}

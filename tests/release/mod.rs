@@ -1,10 +1,16 @@
 //! Releases: through the program over HTTP, and through the driver in virtual time.
 
 mod base;
+mod cases;
 mod command;
 mod driver;
 mod faults;
+mod going_back;
+mod haproxy;
 mod large;
+mod real_requests;
 mod requests;
+mod rolling;
 mod site;
 mod survival;
+mod verdict;

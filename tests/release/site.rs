@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::simulated_api::{Api, scenario};
 
-const NAMES: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\n\
+pub const NAMES: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\n\
                      load_balancer = 'lb'\nscale_up = { load = 90.0 }\n";
 
 /// Makes a release of one clone take seconds.

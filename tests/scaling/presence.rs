@@ -12,7 +12,8 @@ use super::bench::Bench;
 async fn a_machine_that_scales_is_known_until_45_minutes_after_its_end() {
     let mut bench = Bench::new("");
     let mut first = bench.controller();
-    for _ in 0..60 {
+    let started = tokio::time::Instant::now();
+    while started.elapsed().as_secs() < 3600 {
         let evaluation = first.evaluate().await.unwrap();
         first.act(&evaluation, Arc::new(|_| {}), std::future::pending()).await;
         sleep(Duration::from_secs(60)).await;

@@ -50,6 +50,12 @@ pub struct Fleet {
 impl Fleet {
     /// Returns `None` on a machine without `sshd`, unless `DROPSCALE_TEST_SSHD` requires it.
     pub fn start(clones: u32) -> Option<Self> {
+        let mut scenario = scenario(clones, 0.25);
+        scenario.load_balancer.tag = Some("web".to_owned());
+        Self::of(&scenario)
+    }
+
+    pub fn of(scenario: &dropscale::simulator::Scenario) -> Option<Self> {
         // As root, `sshd` needs the folder that its service creates.
         let can_run = !rustix::process::geteuid().is_root() || Path::new("/run/sshd").exists();
         if !(cfg!(target_os = "linux") && Path::new(SSHD).exists() && can_run) {
@@ -60,9 +66,7 @@ impl Fleet {
         // The paths of sockets must be short.
         let folder = tempfile::tempdir_in("/tmp").unwrap();
         let connections = Arc::new(Mutex::new(Some(Connections::default())));
-        let mut scenario = scenario(clones, 0.25);
-        scenario.load_balancer.tag = Some("web".to_owned());
-        let mut fleet = Self { api: Api::of(&scenario), folder, ports: Vec::new(), connections };
+        let mut fleet = Self { api: Api::of(scenario), folder, ports: Vec::new(), connections };
         fleet.create_key("key");
         fleet.create_key("host_key");
         let mut hosts = String::new();

@@ -1,5 +1,5 @@
 //! `ssh`, `run` and `logs` against real `sshd` processes on this machine.
 
-mod fleet;
+pub mod fleet;
 mod logs;
 mod run;

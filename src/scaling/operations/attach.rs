@@ -4,7 +4,7 @@
 use crate::cloud::{ApiRequest, Cloud};
 use crate::cluster::{
     ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member, Membership, Observation,
-    PROTECT_TAG, RETIRED_TAG, plural, short_list,
+    PROTECT_TAG, RETIRED_TAG, ROLLING_TAG, plural, short_list,
 };
 use crate::policy::{NotChanged, Refusal, ScalingAction};
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
@@ -105,11 +105,9 @@ impl<C: Cloud> Run<C> {
     pub async fn attach(&self) -> Result<Vec<DropletResult>, Stop> {
         let (observation, planned) = self.start().lock_cluster().await?;
         let observation = &*observation;
-        let members: Vec<&Member> = planned.existing().iter().filter_map(|m| observation.member(m.droplet)).collect();
-        let work = self.work_on(members.iter().map(|member| (Some(member.droplet.id), member.droplet.name.clone())));
-        let all = work
+        let all = self
+            .work_on_planned(&planned, observation)
             .into_iter()
-            .zip(members)
             .map(|(work, member)| async move { work.end(work.put_back(observation, member).await) });
         Ok(futures::future::join_all(all).await)
     }
@@ -128,8 +126,10 @@ impl<C: Cloud> DropletWork<'_, C> {
         if droplet.has_tag(DETACHED_TAG) {
             self.unprotect(droplet.id).await?;
         }
-        if droplet.has_tag(RETIRED_TAG) {
-            self.change(|| self.run.cloud.untag_droplet(RETIRED_TAG, droplet.id)).await?;
+        for tag in [RETIRED_TAG, ROLLING_TAG] {
+            if droplet.has_tag(tag) {
+                self.change(|| self.run.cloud.untag_droplet(tag, droplet.id)).await?;
+            }
         }
         self.enter(Phase::Health);
         let remark = self.wait_for_health(balancer, droplet, observation).await?;

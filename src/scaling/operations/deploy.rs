@@ -2,7 +2,7 @@
 
 use crate::cloud::{ApiRequest, Cloud};
 use crate::cluster::{
-    Member, Release, ReleaseKind, ReleaseRecord, Role, deploying_tag, format_duration, plural, short_list,
+    Member, Release, ReleaseKind, ReleaseRecord, Role, Verdict, deploying_tag, format_duration, plural, short_list,
 };
 use crate::policy::{NotReleased, Refusal, ScalingAction};
 use crate::release::{
@@ -100,9 +100,18 @@ fn describe_effort(rollout: &Rollout<'_>) -> String {
         return format!("If dropscale stops here, {continuation}.");
     }
     let room = rollout.room(false).unwrap_or(1);
-    let batches = release_batches(count);
+    if rollout.room(false).is_err() {
+        return format!(
+            "There is no room for more droplets, so each clone is removed before its successor starts. If dropscale stops here, {continuation}."
+        );
+    }
+    let batches = if rollout.is_going_back() { vec![count] } else { release_batches(count) };
     let steps: usize = batches.iter().map(|batch| batch.div_ceil(room)).sum();
-    let time = release_step_duration(&rollout.spec.timing).saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX));
+    let timing = &rollout.spec.timing;
+    // Droplets that are not judged need one sample.
+    let saved = timing.metrics_step * if rollout.is_judged() { 0 } else { 4 };
+    let time =
+        release_step_duration(timing).saturating_sub(saved).saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX));
     let total = rollout.monthly_costs().map(|(_, total)| format!(" Afterwards the cluster costs ${total:.2}/mo."));
     format!(
         "This takes about {}, with up to {} more at a time ({} each). Meanwhile both versions get requests.{} If dropscale stops here, \
@@ -117,6 +126,7 @@ fn describe_effort(rollout: &Rollout<'_>) -> String {
 fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
     let Rollout { observation, spec, release, .. } = *rollout;
     let mut warnings = Vec::new();
+    warnings.extend(rollout.expected_unchecked().map(|why| Verdict::NotChecked(why).to_string()));
     if deployment.is_fresh && observation.is_resized() {
         let (name, command) =
             (observation.image_name(release.in_use.image), deploy_command(release.in_use.image, observation));

@@ -74,7 +74,7 @@ fn needs_protection(member: &Member, spec: &ClusterSpec) -> bool {
     member.role == Role::Clone && !member.droplet.is_protected(spec)
 }
 
-fn command(balancer: &LoadBalancer, id: DropletId) -> String {
+pub fn command(balancer: &LoadBalancer, id: DropletId) -> String {
     match &balancer.membership {
         Membership::ById => format!("doctl compute load-balancer remove-droplets {} --droplet-ids {id}", balancer.id),
         Membership::ByTag(tag) => format!("doctl compute droplet untag {id} --tag-name {tag}"),
@@ -89,14 +89,20 @@ impl<C: Cloud> Run<C> {
 }
 
 impl<C: Cloud> DropletWork<'_, C> {
+    /// Keeps scaling from removing a clone while it is outside the load balancer.
+    pub async fn protect_outside(&self, member: &Member) -> Result<(), Stop> {
+        if needs_protection(member, &self.run.spec) {
+            // In this order, the protection is always known to be ours.
+            self.tag(DETACHED_TAG, member.droplet.id).await?;
+            self.tag(PROTECT_TAG, member.droplet.id).await?;
+        }
+        Ok(())
+    }
+
     pub async fn take_out(&self, member: &Member) -> DropletResult {
         let droplet = &member.droplet;
         self.enter(Phase::Mark);
-        if needs_protection(member, &self.run.spec) {
-            // In this order, the protection is always known to be ours.
-            self.tag(DETACHED_TAG, droplet.id).await?;
-            self.tag(PROTECT_TAG, droplet.id).await?;
-        }
+        self.protect_outside(member).await?;
         self.enter(Phase::Detach);
         // Others may have failed since the plan was made.
         let observation = self.read_cluster().await?;

@@ -345,7 +345,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         let Some(place) = place else { return Ok(()) };
         let balancer = place.balancer.as_ref();
         self.enter(Phase::Drain);
-        self.wait(self.drain_time_left(clone, place.had_left)).await?;
+        self.wait(self.drain_time_left(clone, &place)).await?;
         let mut detached_again = 0;
         while let Some(current) = self.find_reattached(balancer, clone).await? {
             let observation = self.read_cluster().await?;
@@ -360,7 +360,7 @@ impl<C: Cloud> DropletWork<'_, C> {
                 );
                 return Err(Stop::failed(FailureClass::Attach, text));
             }
-            self.wait(self.run.spec.timing.drain).await?;
+            self.wait(self.drain_time(balancer)).await?;
         }
         // The other droplets may have failed while it drained.
         if place.served {
@@ -378,14 +378,14 @@ impl<C: Cloud> DropletWork<'_, C> {
     }
 
     /// An earlier operation may have detached the clone already, so that its connections had time to end.
-    fn drain_time_left(&self, clone: &TaggedClone, had_left: bool) -> Duration {
+    fn drain_time_left(&self, clone: &TaggedClone, place: &FormerPlace) -> Duration {
         let (timing, now) = (&self.run.spec.timing, self.run.cloud.clock().now());
         // It was detached at most `attach` after it was marked.
         let drained = elapsed(clone.since, now).saturating_sub(timing.attach);
-        timing.drain.saturating_sub(if had_left { drained } else { Duration::ZERO })
+        self.drain_time(place.balancer.as_ref()).saturating_sub(if place.had_left { drained } else { Duration::ZERO })
     }
 
-    async fn wait(&self, duration: Duration) -> Result<(), Stop> {
+    pub async fn wait(&self, duration: Duration) -> Result<(), Stop> {
         let end = Instant::now() + duration;
         while Instant::now() < end {
             self.check_lock().await?;

@@ -9,6 +9,7 @@ mod limit;
 mod power_on;
 mod recover;
 mod replace;
+mod roll;
 mod up;
 
 use crate::cloud::Cloud;
@@ -25,6 +26,7 @@ pub(super) use attach::command as attach_command;
 pub use down::removal_requests;
 pub(super) use power_on::command as power_on_command;
 pub use recover::{has_unfinished, unfinished_clones};
+pub use roll::RollingTask;
 pub use up::new_droplet;
 
 /// What an operation changes.
@@ -48,6 +50,8 @@ pub enum Change {
     Deploy(Deployment),
     /// Makes the next step of the running release.
     Replace,
+    /// Runs a task on droplets while they are outside the load balancer.
+    Roll(RollingTask),
     /// Sets limits for a while, or ends them.
     Limit(Option<TemporaryLimits>),
 }
@@ -63,7 +67,7 @@ pub enum Selection {
 
 impl OperationKind {
     /// All kinds.
-    pub const ALL: [&'static Self; 9] = [
+    pub const ALL: [&'static Self; 10] = [
         Self::UP,
         Self::DOWN,
         Self::RECOVER,
@@ -73,6 +77,7 @@ impl OperationKind {
         Self::DEPLOY,
         Self::REPLACE,
         Self::LIMIT,
+        Self::ROLL,
     ];
 
     /// Returns the kind with this key.
@@ -95,6 +100,7 @@ impl Change {
             Self::PowerOn(_) => OperationKind::POWER_ON,
             Self::Deploy(_) => OperationKind::DEPLOY,
             Self::Replace => OperationKind::REPLACE,
+            Self::Roll(_) => OperationKind::ROLL,
             Self::Limit(_) => OperationKind::LIMIT,
         }
     }
@@ -119,6 +125,7 @@ impl Change {
             Self::PowerOn(id) => power_on::plan(*id, context),
             Self::Deploy(deployment) => deploy::plan(deployment, context),
             Self::Replace => replace::plan(context),
+            Self::Roll(task) => roll::plan(task, context),
             Self::Limit(limits) => limit::plan(*limits, context),
         }
     }
@@ -164,6 +171,7 @@ impl<C: Cloud> Run<C> {
             Change::PowerOn(_) => self.power_on().await,
             Change::Deploy(ref deployment) => self.deploy(deployment).await,
             Change::Replace => self.replace().await,
+            Change::Roll(ref task) => self.roll(task).await,
             Change::Limit(limits) => self.limit(limits).await,
         }
     }

@@ -1,6 +1,7 @@
 //! Finishes or undoes operations whose controller died, or gave up because the API failed. The tags on a clone say what was
 //! intended. A clone that was being added is brought into service if there is still time and room, and removed otherwise. A
-//! clone that was being removed is removed. Clones without such a tag are left alone, whatever their state.
+//! clone that was being removed is removed, and a droplet that was out for a command is put back.
+//! Clones without such a tag are left alone, whatever their state.
 //! This includes the operations of the first release, and additions that had to wait until DigitalOcean created the clone.
 
 use futures::future;
@@ -82,7 +83,7 @@ impl<C: Cloud> Run<C> {
             self.add_missing_tags(clone.id).await?;
         }
         let work = self.work_on(clones.iter().map(|clone| (Some(clone.id), clone.name.clone())));
-        let (mut additions, mut removals) = (Vec::new(), Vec::new());
+        let (mut additions, mut removals, mut rolling) = (Vec::new(), Vec::new(), Vec::new());
         let rollout = Rollout::running(&observation, &self.spec, &self.policy);
         let is_wanted = |new: &&Member| rollout.as_ref().is_some_and(|rollout| rollout.has_target(new));
         let released: Vec<DropletId> = observation.replacements().filter(is_wanted).map(|new| new.droplet.id).collect();
@@ -91,7 +92,10 @@ impl<C: Cloud> Run<C> {
             let draining = droplet.draining().map(|operation| (operation.draining(), operation.at));
             let pending = || Some((droplet.pending_tag()?.clone(), droplet.pending()?.at));
             let is_removal = draining.is_some();
-            let Some((tag, since)) = draining.or_else(pending) else { continue };
+            let Some((tag, since)) = draining.or_else(pending) else {
+                rolling.extend(observation.member(droplet.id).map(|member| (work, member)));
+                continue;
+            };
             let clone = TaggedClone {
                 id: droplet.id,
                 name: droplet.name.clone(),
@@ -110,7 +114,9 @@ impl<C: Cloud> Run<C> {
         let additions = additions
             .into_iter()
             .map(|(work, clone)| async move { work.end(work.recover_addition(observation, clone).await) });
-        let mut results = future::join_all(additions).await;
+        let rolling = rolling.into_iter().map(|(work, member)| async move { work.end(work.end_rolling(member).await) });
+        let (mut results, returned) = future::join(future::join_all(additions), future::join_all(rolling)).await;
+        results.extend(returned);
         let any_released =
             |is: fn(&DropletResult) -> bool| results.iter().zip(&are_released).any(|(r, of)| *of && is(r));
         if let Some(rollout) = rollout.as_ref().filter(|_| any_released(is_broken)) {

@@ -14,6 +14,7 @@ use crate::release::{NextStep, Rollout, StepAction, Waiting, describe_end, dropl
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::scaling::result::{Done, DropletResult, Stop};
 use crate::scaling::run::Run;
+use crate::scaling::work::DropletWork;
 use crate::scaling::{Change, OperationKind, Phase, Plan};
 
 impl OperationKind {
@@ -55,7 +56,7 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let text = NextStep::Do(action.clone()).describe(observation, spec);
     let mut plan = context.plan_one(Change::Replace, base, text, Vec::new());
     match (action, Rollout::running(observation, spec, policy)) {
-        (StepAction::Add { version, replaced }, Some(rollout)) => {
+        (StepAction::Add { version, replaced, .. }, Some(rollout)) => {
             let new = successors(&replaced, &rollout, |_| OperationTag::placeholder(observation.at))?;
             let project = spec.clone.project.as_ref().or(balancer.project.as_ref());
             plan.requests = with_lock(new.iter().flat_map(|(new, _)| addition_requests(new, balancer, project)));
@@ -110,19 +111,24 @@ impl<C: Cloud> Run<C> {
             (StepAction::Restore, _) => done(format!("{} has the tags of the release again", base.droplet.name)),
             (StepAction::Finish, rollout) => {
                 start.enter(Phase::Cleanup);
+                if let Some(rollout) = &rollout {
+                    start.record_end(&rollout.record, base.droplet.id).await?;
+                }
                 start.end_release(observation).await?;
                 let end =
                     rollout.map_or_else(|| "its start was interrupted".to_owned(), |_| describe_end(observation, spec));
                 done(format!("Release finished: {end}"))
             }
             (StepAction::Recover, _) | (_, None) => return Err(Refusal::from(NotReleased::NotRunning).into()),
-            (StepAction::Add { replaced, .. }, Some(rollout)) => self.add_successors(&replaced, &rollout).await?,
+            (StepAction::Add { replaced, leaving, .. }, Some(rollout)) => {
+                self.add_successors(&replaced, &leaving, &rollout).await?
+            }
             (StepAction::Judge(verdict), Some(rollout)) => {
                 start.enter(Phase::Mark);
                 vec![self.store_verdict(verdict, &rollout).await]
             }
             (StepAction::Remove(_), _) => {
-                let results = self.remove_together(planned.existing(), observation).await;
+                let results = self.remove_planned(&planned, observation).await;
                 if results.iter().all(Result::is_ok) {
                     self.set_release_result(None);
                 }
@@ -130,7 +136,7 @@ impl<C: Cloud> Run<C> {
             }
             (StepAction::Discard(_), _) => {
                 self.set_release_result(Some(FailureClass::Health));
-                self.remove_together(planned.existing(), observation).await
+                self.remove_planned(&planned, observation).await
             }
             (StepAction::Keep(ids), _) => {
                 start.unpair(observation, |new, _| ids.contains(&new)).await?;
@@ -146,14 +152,45 @@ impl<C: Cloud> Run<C> {
         })
     }
 
-    async fn add_successors(&self, replaced: &[DropletId], rollout: &Rollout<'_>) -> Result<Vec<DropletResult>, Stop> {
-        let new = successors(replaced, rollout, |index| self.operation_tag(index))?;
-        let results = self.add_all(new, rollout.fallback_sizes(), rollout.observation).await;
+    /// Adds successors while other clones leave. Without room, those leave first.
+    async fn add_successors(
+        &self,
+        replaced: &[DropletId],
+        leaving: &[DropletId],
+        rollout: &Rollout<'_>,
+    ) -> Result<Vec<DropletResult>, Stop> {
+        let (observation, sizes) = (rollout.observation, rollout.fallback_sizes());
+        let new = || successors(replaced, rollout, |index| self.operation_tag(index));
+        let old: Vec<PlannedDroplet> =
+            leaving.iter().filter_map(|id| observation.member(*id)).map(PlannedDroplet::new).collect();
+        let names = new()?.into_iter().map(|(new, _)| (None, new.name));
+        let mut additions =
+            self.work_on(names.chain(old.iter().map(|clone| (Some(clone.droplet), clone.name.clone()))));
+        let removal = Self::remove_together(additions.split_off(replaced.len()), &old, observation);
+        let (results, mut removed) = if rollout.room(false).is_ok() {
+            future::join(self.add_all(additions, new()?, sizes, observation), removal).await
+        } else {
+            let removed = removal.await;
+            if !removed.iter().all(Result::is_ok) {
+                return Ok(removed);
+            }
+            let seen =
+                self.start().read_cluster_until(|seen| leaving.iter().all(|id| seen.member(*id).is_none())).await?;
+            Rollout {
+                observation: &seen,
+                policy: &self.policy.in_force(&seen),
+                record: rollout.record.clone(),
+                ..*rollout
+            }
+            .room(false)?;
+            (self.add_all(additions, new()?, sizes, &seen).await, removed)
+        };
         let version = rollout.observation.version_name(rollout.target());
         let mut results: Vec<DropletResult> = results.into_iter().map(|result| Ok(result?.of(&version))).collect();
         if results.iter().any(is_broken) {
             results.extend(self.handle_broken(rollout).await);
         }
+        results.append(&mut removed);
         Ok(results)
     }
 
@@ -167,6 +204,7 @@ impl<C: Cloud> Run<C> {
 
     async fn store_verdict(&self, verdict: Verdict, rollout: &Rollout<'_>) -> DropletResult {
         let (version, why) = (rollout.observation.version_name(rollout.target()), verdict.reason());
+        let accepted = format!("{version} is in use now ({verdict})");
         let record = ReleaseRecord { verdict: Some(verdict), ..rollout.record.clone() };
         let release = if record.has_failed() { rollout.release.rejected() } else { rollout.release.accepted() };
         self.start().write_release(&release, &record, rollout.observation).await?;
@@ -174,14 +212,22 @@ impl<C: Cloud> Run<C> {
         if record.has_failed() {
             return Err(Stop::failed(FailureClass::Health, NotReleased::Rejected { version, why }.to_string()));
         }
-        Ok(Done::sentence(format!("{version} is in use now: {why}")))
+        Ok(Done::sentence(accepted))
+    }
+
+    async fn remove_planned(&self, plan: &Plan, observation: &Observation) -> Vec<DropletResult> {
+        let work = self.work_on(plan.existing().iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
+        Self::remove_together(work, plan.existing(), observation).await
     }
 
     /// Removes droplets in parallel.
-    async fn remove_together(&self, old: &[PlannedDroplet], observation: &Observation) -> Vec<DropletResult> {
-        let work = self.work_on(old.iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
+    async fn remove_together(
+        work: Vec<DropletWork<'_, C>>,
+        old: &[PlannedDroplet],
+        observation: &Observation,
+    ) -> Vec<DropletResult> {
         let removals = work.into_iter().zip(old).map(|(work, clone)| async move {
-            work.wait_for_turn().await;
+            work.wait_for_turn(observation).await;
             let clone = work.leaving(clone, observation);
             let done = work.end(work.remove(&clone, None).await)?;
             work.unpair(observation, |new, old| [new, old].contains(&clone.id)).await?;

@@ -188,7 +188,8 @@ impl<C: Cloud> Run<C> {
             Ok((new, operation))
         };
         let new = planned.new_names().iter().enumerate().map(new).collect::<Result<Vec<_>, Refusal>>()?;
-        let mut results = self.add_all(new, &self.spec.clone.fallback_sizes, &observation).await;
+        let work = self.work_on(new.iter().map(|(new, _)| (None, new.name.clone())));
+        let mut results = self.add_all(work, new, &self.spec.clone.fallback_sizes, &observation).await;
         results.extend(planned.limit.map(|refusal| Err(refusal.into())));
         Ok(results)
     }
@@ -196,18 +197,20 @@ impl<C: Cloud> Run<C> {
     /// Adds these clones in parallel, as many at a time as DigitalOcean creates.
     pub async fn add_all(
         &self,
+        work: Vec<DropletWork<'_, C>>,
         new: Vec<(NewDroplet, OperationTag)>,
         other_sizes: &[String],
         observation: &Observation,
     ) -> Vec<DropletResult> {
         let may_lack_cluster_tag = observation.leaves_by_tag(&self.spec);
-        let work = self.work_on(new.iter().map(|(new, _)| (None, new.name.clone())));
         let places = &Semaphore::new(MAX_NEW_DROPLETS.saturating_sub(observation.being_created().count()));
         let additions = work.into_iter().zip(new).map(|(work, (new, operation))| async move {
-            work.wait_for_turn().await;
-            let _place = places.acquire().await;
+            work.wait_for_turn(observation).await;
+            let place = places.acquire().await.ok();
             let result = match self.check_creations() {
-                Ok(()) => work.add(new, other_sizes, &operation, may_lack_cluster_tag).await,
+                Ok(()) => {
+                    work.holding(place, Box::pin(work.add(new, other_sizes, &operation, may_lack_cluster_tag))).await
+                }
                 Err(refusal) => Err(refusal.into()),
             };
             work.end(result)

@@ -165,7 +165,7 @@ pub fn balancer(balancer: &Balancer, now_ms: i64) -> Value {
         "tag": balancer.tag.as_deref().unwrap_or_default(), "droplet_ids": members,
         "redirect_http_to_https": false, "enable_proxy_protocol": false, "enable_backend_keepalive": false,
         "vpc_uuid": balancer.vpc, "disable_lets_encrypt_dns_records": false,
-        "project_id": PROJECT, "http_idle_timeout_seconds": 60,
+        "project_id": PROJECT, "http_idle_timeout_seconds": crate::simulator::balancer::IDLE_TIMEOUT.as_secs(),
         "network": "EXTERNAL", "network_stack": "IPV4", "type": kind,
     })
 }

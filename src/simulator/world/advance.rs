@@ -116,10 +116,13 @@ impl World {
         for droplet in self.droplets.values().filter(|droplet| droplet.is_on()) {
             self.telemetry.record_droplet(at, droplet.id, (droplet.machine.snapshot(), droplet.agent_reports));
         }
+        let mut meter = self.meter.take();
+        let measured = meter.as_mut().map(|meter| meter(self));
+        self.meter = meter;
         // The other load balancers have no traffic.
         if let Some(balancer) = self.balancers.last() {
             let health = balancer.members.iter().map(|(id, member)| (*id, member.healthy)).collect();
-            self.telemetry.record_balancer(at, &balancer.id, (balancer.traffic, health));
+            self.telemetry.record_balancer(at, &balancer.id, (measured.unwrap_or(balancer.traffic), health));
         }
     }
 }

@@ -75,6 +75,13 @@ impl World {
         }
     }
 
+    /// Fills a droplet's disk to this share.
+    pub fn fill_disk(&mut self, id: u64, share: f64) {
+        if let Some(droplet) = self.droplets.get_mut(&id) {
+            droplet.machine.fill_disk(share);
+        }
+    }
+
     /// Starts or stops a droplet's metrics agent.
     pub fn set_agent(&mut self, id: u64, reports: bool) {
         if let Some(droplet) = self.droplets.get_mut(&id) {

@@ -51,6 +51,7 @@ impl World {
             next_sample_ms: (start_ms.div_euclid(step_s * 1000) + 1) * step_s * 1000,
             limits: Limits::new(scenario.limits.hour, scenario.limits.minute),
             injection: None,
+            meter: None,
             before_call: None,
             after_call: None,
             log: None,

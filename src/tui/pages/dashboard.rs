@@ -1,6 +1,8 @@
 //! The first page: what the autoscaler is doing, the number of droplets and the metrics over time, the droplets, and the last
 //! events. In a small terminal the less important panels disappear. The page of all droplets is the same without everything else.
 
+use std::collections::BTreeSet;
+
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::{Line, Span};
@@ -192,26 +194,36 @@ fn status_lines(autoscaler: &Autoscaler, width: u16) -> Vec<Line<'static>> {
     std::iter::once(headline).chain(indented).collect()
 }
 
-/// Draws the number of droplets, the metrics that decide about scaling, and others if there is room.
+/// Returns the metrics that are a problem, then those that decide about scaling, and then others.
+fn charted_metrics(context: &Context) -> Vec<Metric> {
+    let cluster = context.cluster;
+    let problems = cluster.findings.iter().filter_map(|finding| finding.kind.metric());
+    let mut decisive: Vec<Metric> = cluster.policy.metrics().collect();
+    decisive.sort_by_key(|metric| *metric != Metric::Cpu);
+    let others = [Metric::Cpu, Metric::Errors, Metric::ResponseTime, Metric::Requests, Metric::Load, Metric::Memory];
+    let others = others.into_iter().filter(|metric| value::series(cluster, *metric, None).is_some());
+    let mut shown = BTreeSet::new();
+    problems.chain(decisive).chain(others).filter(|metric| shown.insert(*metric)).collect()
+}
+
+/// Draws the number of droplets, and as many metrics as there is room for.
 fn draw_charts(frame: &mut Frame, area: Rect, context: &Context) {
     if area.height < 4 {
         return;
     }
-    let decisive: Vec<Metric> = context.cluster.policy.metrics().collect();
-    let others = [Metric::Cpu, Metric::ResponseTime, Metric::Requests, Metric::Load, Metric::Memory];
-    let is_known = |metric: &Metric| value::series(context.cluster, *metric, None).is_some();
-    let mut metrics: Vec<Metric> = decisive.clone();
-    metrics.extend(others.into_iter().filter(|metric| !decisive.contains(metric) && is_known(metric)));
-    metrics.sort_by_key(|metric| (!decisive.contains(metric), *metric != Metric::Cpu));
+    let metrics = charted_metrics(context);
     let rows = if area.height >= 2 * TALL_CHART { 2 } else { 1 };
     let columns = usize::from(area.width / MIN_CHART_WIDTH).clamp(1, 3);
     let mut all = std::iter::once(None).chain(metrics.into_iter().map(Some)).take(columns * rows);
     let charts = Charts::new(context);
+    let fullest = context.cluster.observation.as_ref().and_then(|seen| Some(seen.fullest_disk()?.0));
     for row in Layout::vertical(vec![Constraint::Fill(1); rows]).spacing(1).split(area).iter() {
         let shown: Vec<Option<Metric>> = all.by_ref().take(columns).collect();
         let places = Layout::horizontal(vec![Constraint::Fill(1); shown.len()]).spacing(SPACING).split(*row);
         for (metric, place) in shown.into_iter().zip(places.iter()) {
             match metric {
+                // The mean would hide one full disk.
+                Some(Metric::Disk) => charts.metric(frame, *place, Metric::Disk, fullest),
                 Some(metric) => charts.metric(frame, *place, metric, None),
                 None => charts.serving(frame, *place),
             };

@@ -120,8 +120,9 @@ impl<'a> Comparison<'a> {
             ReleaseState::Accepted => Some(new),
             ReleaseState::Rejected => Some(old),
         };
+        let batches = if self.release.state == ReleaseState::Rejected { vec![total] } else { release_batches(total) };
         let (mut spans, mut sum, mut left, mut has_current) = (Vec::new(), 0, 0, false);
-        for (index, batch) in release_batches(total).into_iter().enumerate() {
+        for (index, batch) in batches.into_iter().enumerate() {
             sum += batch;
             let is_trial = index == 0 && self.release.state != ReleaseState::Rejected;
             let text = if is_trial { "trial".to_owned() } else { plural(batch, "droplet") };
@@ -159,7 +160,9 @@ impl<'a> Comparison<'a> {
                 value::mean(&version.clones, metric).map_or(UNKNOWN.to_owned(), |value| metric.format(value))
             })
         };
-        let errors = self.observation.trial.as_ref().map(|trial| {
+        let trial =
+            self.observation.trial.as_ref().filter(|trial| trial.errors_before.or(trial.errors_since).is_some());
+        let errors = trial.map(|trial| {
             let share = |share: Option<f64>| share.map_or(UNKNOWN.to_owned(), |share| format!("{:.1}%", share * 100.0));
             [format!("{} before", share(trial.errors_before)), format!("{} since", share(trial.errors_since))]
         });
@@ -170,7 +173,7 @@ impl<'a> Comparison<'a> {
         ];
         lines.extend([Metric::Cpu, Metric::Load, Metric::Memory].map(|metric| row(metric.title(), mean(metric))));
         lines.extend(errors.map(|errors| row("Server errors", errors)));
-        let times = self.observation.trial.as_ref().map(|trial| {
+        let times = trial.map(|trial| {
             let time = |time: Option<f64>| time.map_or(UNKNOWN.to_owned(), |time| Metric::ResponseTime.format(time));
             [
                 format!("{} before", time(trial.response_time_before)),

@@ -387,5 +387,7 @@ pub fn droplet_records(context: &Context) -> Records {
 
 /// Returns the metrics that grow with the work of a droplet.
 pub fn droplet_metrics() -> impl Iterator<Item = Metric> {
-    Metric::ALL.into_iter().filter(|metric| metric.scope() == Scope::Droplet && metric.busy() == Busy::High)
+    Metric::ALL
+        .into_iter()
+        .filter(|metric| metric.scope() == Scope::Droplet && metric.busy() == Busy::High && *metric != Metric::Disk)
 }

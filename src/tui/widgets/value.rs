@@ -33,7 +33,8 @@ impl Value {
         };
         // The first samples of a droplet that is starting mean nothing.
         let is_idle = member.is_some_and(|member| member.is_off() || member.is_pending());
-        let reading = reading.filter(|reading| !is_idle && is_recent(reading.at, cluster));
+        // Disks are read rarely.
+        let reading = reading.filter(|reading| !is_idle && (metric == Metric::Disk || is_recent(reading.at, cluster)));
         let last =
             || last_sample(series(cluster, metric, member)?).filter(|last| !is_idle && is_recent(last.at, cluster));
         let is_current = stale_for(cluster, context.now).is_none();

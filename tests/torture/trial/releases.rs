@@ -11,7 +11,7 @@ use dropscale::policy::Refusal;
 use dropscale::release::{Blockage, NextStep, ReleaseProgress};
 use dropscale::scaling::{Change, Deployment, Operation, Selection};
 use dropscale::simulator::{Flaw, SimulatedCloud, World};
-use dropscale::worker::Controller;
+use dropscale::worker::{Controller, ReleaseError};
 use tokio::time::sleep;
 
 use super::controllers::Living;
@@ -63,7 +63,9 @@ impl Living {
         let what = match self.rng.u8(0..16) {
             0 => {
                 return self.change_account("deletes a snapshot", |world, _| {
-                    snapshot.into_iter().for_each(|id| world.delete_snapshot(id))
+                    if let Some(id) = snapshot {
+                        world.delete_snapshot(id);
+                    }
                 });
             }
             1 => return self.change_account("erases the tags", erase_tags),
@@ -112,9 +114,10 @@ impl Living {
     /// Raises the limit that a refusal names, if it has no command instead.
     fn raise_limit(&self, refusal: &Refusal, has_command: bool) -> bool {
         use dropscale::cluster::FailureClass::Limit;
-        use dropscale::policy::NotReleased::TooExpensive;
+        use dropscale::policy::NotReleased::{Blocked, TooExpensive};
         match refusal {
             Refusal::BackingOff { class: Limit, .. } => self.trial.world.with(|world| world.set_droplet_limit(100)),
+            Refusal::NotReleased(Blocked { why, .. }) => return self.raise_limit(why, has_command),
             _ if has_command => return false,
             Refusal::DropletLimit { .. } => self.trial.world.with(|world| world.set_droplet_limit(100)),
             Refusal::SpendingLimit { .. } | Refusal::NotReleased(TooExpensive { .. }) => {
@@ -184,6 +187,9 @@ impl Living {
             .release(&deployment.with_options(args.extra, args.retire_base), &say, Arc::new(|_| {}), signal)
             .await;
         say(&format!("{:?}", end.result));
+        if let (Err(ReleaseError::Refused(refusal)), HELPER) = (&end.result, caller) {
+            self.raise_limit(refusal, false);
+        }
         lock(&checker).tally.released += u64::from(end.result.is_ok());
         Some(())
     }

@@ -33,6 +33,8 @@ pub struct LoadBalancer {
     kind: String,
     #[serde(default, deserialize_with = "optional")]
     forwarding_rules: Vec<ForwardingRule>,
+    #[serde(default, deserialize_with = "optional")]
+    http_idle_timeout_seconds: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -67,6 +69,10 @@ impl TryFrom<LoadBalancer> for cluster::LoadBalancer {
         }
         Ok(Self {
             forwards_http: wire.forwards_http(),
+            request_timeout: wire
+                .http_idle_timeout_seconds
+                .filter(|seconds| (1..=3600).contains(seconds))
+                .map(std::time::Duration::from_secs),
             id: LoadBalancerId(wire.id),
             name: wire.name,
             status: wire.status,

@@ -1,0 +1,147 @@
+//! Takes droplets out of the load balancer for a task, and puts them back. Meanwhile they have a tag, by which recovery finds them. Only
+//! this process knows the task, so it is never repeated.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+
+use futures::future::{self, BoxFuture};
+
+use crate::cloud::Cloud;
+use crate::cluster::{DETACHED_TAG, Droplet, DropletId, FailureClass, Member, Observation, ROLLING_TAG, Role};
+use crate::policy::{NotChanged, Refusal, ScalingAction};
+use crate::release::droplet_names;
+use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets};
+use crate::scaling::result::{Achievement, Done, DropletResult, Stop};
+use crate::scaling::run::Run;
+use crate::scaling::work::DropletWork;
+use crate::scaling::{Change, OperationKind, Phase, Plan};
+
+impl OperationKind {
+    /// Runs a command on droplets while they get no requests.
+    pub const ROLL: &'static Self = &Self {
+        key: "run",
+        name: "Rolling command",
+        activity: "Running a command outside the load balancer",
+        title: "Run a command",
+        button: "run",
+        questions: ["Run it?"; 2],
+        direction: ScalingAction::NoChange,
+        is_scaling: false,
+        phases: &[Phase::Lock, Phase::Detach, Phase::Drain, Phase::Command, Phase::Attach, Phase::Health],
+        request: |_| None,
+    };
+}
+
+const STAYED_OUT: Achievement = Achievement::new(["stays outside the load balancer", "stay outside the load balancer"]);
+
+/// A task for some droplets.
+#[derive(Clone)]
+pub struct RollingTask {
+    /// The droplets, which leave the load balancer together.
+    pub droplets: Vec<DropletId>,
+    /// Runs it on one of them, and returns true if it has succeeded.
+    pub run: Arc<dyn Fn(Droplet) -> BoxFuture<'static, bool> + Send + Sync>,
+}
+
+impl fmt::Debug for RollingTask {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RollingTask").field("droplets", &self.droplets).finish_non_exhaustive()
+    }
+}
+
+impl PartialEq for RollingTask {
+    fn eq(&self, other: &Self) -> bool {
+        self.droplets == other.droplets && Arc::ptr_eq(&self.run, &other.run)
+    }
+}
+
+impl Eq for RollingTask {}
+
+/// Plans to take these droplets out.
+pub fn plan(task: &RollingTask, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
+    let PlanContext { observation, spec, policy, .. } = *context;
+    let (base, balancer) = (observation.require_base(spec)?, observation.require_load_balancer(spec)?);
+    let find = |id: &DropletId| context.find_managed(*id, |_| super::detach::command(balancer, *id));
+    let members = task.droplets.iter().map(find).collect::<Result<Vec<&Member>, Refusal>>()?;
+    if members.iter().any(|member| member.role == Role::Base) && balancer.selects(&spec.tag) {
+        return Err(Refusal::NotChanged {
+            name: base.droplet.name.clone(),
+            why: NotChanged::NeedsTag { tag: spec.tag.clone() },
+        });
+    }
+    let (ids, droplets): (BTreeSet<DropletId>, _) =
+        (task.droplets.iter().copied().collect(), droplet_names(&task.droplets, observation));
+    if members.iter().any(|member| member.serves()) && !observation.can_spare_all(&ids, policy.min) {
+        return Err(Refusal::NoneToSpare { droplets, min: policy.min });
+    }
+    context.check_unlocked()?;
+    let plan = context.plan_one(
+        Change::Roll(task.clone()),
+        base,
+        format!("Taking {droplets} out of {}", balancer.name),
+        Vec::new(),
+    );
+    Ok(Plan {
+        droplets: PlannedDroplets::Existing { clones: members.into_iter().map(PlannedDroplet::new).collect() },
+        ..plan
+    })
+}
+
+impl<C: Cloud> Run<C> {
+    /// Runs the task on its droplets.
+    pub async fn roll(&self, task: &RollingTask) -> Result<Vec<DropletResult>, Stop> {
+        let (observation, planned) = self.start().lock_cluster().await?;
+        let observation = &*observation;
+        let all = self.work_on_planned(&planned, observation).into_iter();
+        Ok(future::join_all(
+            all.map(|(work, member)| async move { work.end(work.roll(task, member, observation).await) }),
+        )
+        .await)
+    }
+}
+
+impl<C: Cloud> DropletWork<'_, C> {
+    async fn roll(&self, task: &RollingTask, member: &Member, observation: &Observation) -> DropletResult {
+        let (id, name) = (member.droplet.id, &member.droplet.name);
+        let balancer = observation.require_load_balancer(&self.run.spec).map_err(Refusal::from)?;
+        let was_attached = balancer.sends_to(&member.droplet);
+        if was_attached {
+            self.enter(Phase::Detach);
+            self.tag(ROLLING_TAG, id).await?;
+            self.detach(balancer, id).await?;
+            self.enter(Phase::Drain);
+            self.wait(self.drain_time(Some(balancer))).await?;
+        }
+        self.enter(Phase::Command);
+        if !(task.run)(member.droplet.clone()).await {
+            // It may be broken in a way that the health check does not see.
+            self.protect_outside(member).await?;
+            self.change(|| self.run.cloud.untag_droplet(ROLLING_TAG, id)).await?;
+            let text = format!(
+                "the command failed on {name}, which stays outside the load balancer until you run `dropscale attach {name}`"
+            );
+            return Err(Stop::failed(FailureClass::Changed, text));
+        }
+        if !was_attached {
+            return Ok(Done::new(name, STAYED_OUT));
+        }
+        let done = self.end_rolling(member).await?;
+        if done.has_remark() { Err(Stop::failed(FailureClass::Health, done.text())) } else { Ok(done) }
+    }
+
+    /// Puts a droplet back, unless a person has decided otherwise meanwhile.
+    pub async fn end_rolling(&self, member: &Member) -> DropletResult {
+        let (id, observation) = (member.droplet.id, self.read_cluster().await?);
+        // Lists may still show the tags that it had before it left.
+        let droplet = self.read(|| self.run.cloud.droplet(id)).await?;
+        let current = droplet.map(|droplet| Member { droplet, ..member.clone() });
+        let is_meant_out = |droplet: &Droplet| droplet.has_tag(DETACHED_TAG);
+        if let Some(current) = current.filter(|now| now.is_active() && now.is_rolling() && !is_meant_out(&now.droplet))
+        {
+            return self.put_back(&observation, &current).await;
+        }
+        self.change(|| self.run.cloud.untag_droplet(ROLLING_TAG, id)).await?;
+        Ok(Done::new(&member.droplet.name, STAYED_OUT).and(Some("it was changed meanwhile".to_owned())))
+    }
+}

@@ -1,0 +1,70 @@
+//! The program, while clients send real requests.
+
+use dropscale::simulator::Flaw;
+
+use super::haproxy::Proxy;
+use super::site::TIMING;
+use crate::simulated_api::scenario;
+use crate::ssh::fleet::Fleet;
+
+const RESTART: &str = "touch ~/down; sleep 0.3; rm ~/down; echo restarted";
+
+fn start(clones: u32) -> Option<(Fleet, Proxy)> {
+    let mut account = scenario(clones, 0.4);
+    // All traffic that the API knows is real.
+    account.workload.base = 0.0;
+    let fleet = Fleet::of(&account)?;
+    let config = std::fs::read_to_string(fleet.path("config.toml")).unwrap();
+    fleet.write(
+        "config.toml",
+        &format!("{}{}", config.split("timing =").next()?, TIMING.replace("drain = 0", "drain = 3")),
+    );
+    for name in ["good", "faulty"] {
+        fleet.api.world.with(|world| world.add_built_image(name, Flaw::None));
+    }
+    let proxy = Proxy::start(&fleet.api.world, &fleet.path(""))?;
+    Some((fleet, proxy))
+}
+
+#[track_caller]
+fn run(fleet: &Fleet, arguments: &[&str], expected: i32, text: &str) {
+    let (code, out, err) = fleet.run(arguments);
+    println!("$ dropscale {}\n{err}{out}", arguments.join(" "));
+    assert!(code == expected && (out + &err).contains(text), "{code}, or no {text:?}");
+}
+
+#[test]
+fn a_rolling_restart_scaling_down_and_a_good_release_lose_no_request() {
+    let Some((fleet, proxy)) = start(2) else { return };
+    run(&fleet, &["run", "--rolling", "--batch", "2", "--", RESTART], 0, "base, web001, web002: restarted");
+    run(&fleet, &["down", "--yes"], 0, "web002 was removed");
+    run(&fleet, &["deploy", "good", "--yes"], 0, "good runs on all clones");
+    let (all, failed) = proxy.count();
+    println!("{failed} of {all} requests failed");
+    assert!(all > 500 && failed == 0);
+}
+
+#[test]
+fn a_plain_restart_loses_requests() {
+    let Some((fleet, proxy)) = start(1) else { return };
+    run(&fleet, &["run", "--", RESTART], 0, "restarted");
+    assert!(proxy.count().1 > 0);
+}
+
+#[test]
+fn a_version_with_a_fifth_of_errors_is_taken_back() {
+    let Some((fleet, proxy)) = start(3) else { return };
+    run(&fleet, &["deploy", "faulty", "--yes"], 1, "of all responses are server errors");
+    assert_eq!(fleet.api.members(), ["base", "web001", "web002", "web003"]);
+    assert!(proxy.count().1 > 0);
+}
+
+#[test]
+fn a_rolling_command_keeps_the_minimum_and_stops_at_the_first_failure() {
+    let Some((fleet, proxy)) = start(2) else { return };
+    run(&fleet, &["run", "--rolling", "--batch", "3", "--", "true"], 3, "Add a droplet with `dropscale up");
+    assert!(fleet.api.is_unchanged());
+    run(&fleet, &["run", "--rolling", "--", "touch ~/down; false"], 1, "base, web001: not run");
+    assert_eq!(fleet.api.members(), ["base", "web001"]);
+    assert_eq!(proxy.count().1, 0);
+}

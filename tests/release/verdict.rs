@@ -1,0 +1,115 @@
+//! What a release says about a version, and errors outside of releases.
+
+use dropscale::scaling::Deployment;
+use dropscale::simulator::{Traffic, World};
+use tokio::time::sleep;
+
+use super::cases::{CASES, is_right};
+use super::driver::{MINUTE, OLD, cluster};
+use crate::scaling::bench::Bench;
+
+/// From now on, `errors` says which share of a droplet's responses fail, by the name of its image.
+pub fn answer(bench: &Bench, requests_per_second: f64, errors: impl Fn(&str, &World) -> f64 + Send + 'static) {
+    let meter = move |world: &World| {
+        let serving = world.balancers()[0].members.iter().filter(|(_, member)| member.healthy);
+        let shares: Vec<f64> =
+            serving.map(|(id, _)| errors(&world.droplet_image(world.droplet(*id).unwrap()).name, world)).collect();
+        let responses_per_second = requests_per_second * (1.0 - shares.iter().sum::<f64>() / shares.len() as f64);
+        Traffic { requests_per_second, responses_per_second, p95_s: 0.05, ..Traffic::default() }
+    };
+    bench.world.with(|world| world.measure_traffic(meter));
+}
+
+#[test]
+fn bad_versions_are_rejected_and_good_ones_accepted() {
+    for case in CASES {
+        for (droplets, seed) in [(2, 1), (2, 2), (4, 3), (4, 4), (20, 5)] {
+            assert!(is_right(case, droplets, seed), "{case:?}, {droplets} droplets, seed {seed}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_errors_fail_even_if_it_was_as_bad_before_unless_they_are_halved() {
+    for (clones, before, new, works) in
+        [(0, 1.0, 1.0, false), (2, 0.4, 0.3, false), (2, 0.7, 0.3, true), (2, 0.1, 0.1, true), (0, 1.0, 0.0, true)]
+    {
+        let bench = cluster(clones, "");
+        answer(&bench, 200.0, move |image, _| if image == "a" { new } else { before });
+        sleep(MINUTE).await;
+        let story = bench.deploy("a").await;
+        assert_eq!(story.result.is_ok(), works, "{before} to {new}: {story:?}");
+        if works {
+            bench.deploy("--undo").await.succeeds();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bad_version_right_after_another_is_not_compared_with_that() {
+    let bench = cluster(2, "");
+    answer(&bench, 200.0, |image, _| match image {
+        "a" => 0.4,
+        "b" => 0.05,
+        _ => 0.001,
+    });
+    sleep(MINUTE * 5).await;
+    for version in ["a", "a", "b"] {
+        bench.deploy(version).await.fails();
+    }
+    bench.deploy("built").await.succeeds().says("works: about 1,500 requests, no more errors than before (0.1%)");
+}
+
+#[tokio::test(start_paused = true)]
+async fn suspicion_that_remains_keeps_the_old_version_unless_that_is_off() {
+    for minutes in [Some(5.0), None] {
+        let mut bench = cluster(1, "");
+        bench.configure().release.doubt_minutes = minutes;
+        answer(&bench, 40.0, |image, world| if image == "a" && world.now_ms() % 20_000 == 0 { 0.3 } else { 0.0 });
+        let story = bench.deploy("a").await;
+        assert_eq!(
+            (story.result.is_err(), story.said.contains("Watching a longer")),
+            (minutes.is_some(), minutes.is_some()),
+            "{story:?}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_cannot_be_checked_is_called_so_and_refused_if_strict() {
+    for (settings, requests) in [("load_balancer.network = true", 40.0), ("", 0.02), ("", 0.0)] {
+        let bench = cluster(1, settings);
+        answer(&bench, requests, |image, _| f64::from(image == "a"));
+        sleep(MINUTE).await;
+        bench.refuses("a --strict", "could not be checked").await;
+        bench.deploy("a").await.succeeds().says("not checked: only the health check").says("`clone.check`");
+    }
+    let bench = cluster(1, "");
+    bench.start("a --strict").await;
+    answer(&bench, 0.0, |_, _| 0.0);
+    bench.deploy("a").await.fails().says("--strict requires");
+    assert_eq!(bench.versions(), [OLD]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn lasting_errors_and_full_disks_are_problems_until_they_end() {
+    let bench = cluster(1, "");
+    bench.deploy("a").await.succeeds();
+    let worker = super::large::worker(&bench, true);
+    let problems = || worker.state.borrow().clusters[0].findings.iter().map(|f| f.text() + "\n").collect::<String>();
+    answer(&bench, 40.0, |_, _| 0.5);
+    bench.by_hand("web-base", |world, id| world.fill_disk(id, 0.95));
+    sleep(MINUTE * 5).await;
+    assert_eq!(
+        problems(),
+        "50.0% of all responses are server errors after the release of a: to go back, run `dropscale deploy --undo`\n\
+         the disk of web-base is 95% full: free some space with `dropscale ssh web-base`\n"
+    );
+    sleep(MINUTE * 60).await;
+    assert!(problems().contains("server errors: find the cause"), "{}", problems());
+    assert!(Deployment::undo(&bench.look().await).is_some(), "it is left to a person");
+    answer(&bench, 40.0, |_, _| 0.0);
+    bench.by_hand("web-base", |world, id| world.fill_disk(id, 0.5));
+    sleep(MINUTE * 5).await;
+    assert_eq!(problems(), "");
+}
