@@ -138,7 +138,7 @@ pub struct MassFailure {
 }
 
 impl MassFailure {
-    fn find<'a>(members: impl Iterator<Item = &'a Member>) -> Option<Self> {
+    pub(crate) fn find<'a>(members: impl Iterator<Item = &'a Member>) -> Option<Self> {
         let (mut failing, mut checked) = (0, 0);
         for member in members.filter(|member| member.is_in_rotation()) {
             checked += 1;

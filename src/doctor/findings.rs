@@ -52,7 +52,8 @@ fn is_normal_or_explained(kind: &FindingKind, facts: &Facts<'_>) -> bool {
     match kind {
         // Controllers or people act at the same time.
         FindingKind::SeveralLocks { .. } | FindingKind::ScaledRepeatedly { .. } => true,
-        FindingKind::Unhealthy | FindingKind::ServerErrors { .. } => facts.observation.mass_failure().is_some(),
+        FindingKind::Unhealthy => facts.observation.mass_failure().is_some(),
+        FindingKind::ServerErrors { .. } => facts.observation.serving().next().is_none(),
         FindingKind::Detached | FindingKind::DetachedTogether => {
             facts.other_load_balancer().is_some() || foreign_tag(facts).is_some()
         }

@@ -11,6 +11,9 @@ const LEVEL_SAMPLES: usize = 9;
 /// How many standard deviations of the usual variation a change must exceed.
 const DEVIATIONS: f64 = 4.0;
 
+/// However much the share of server errors has varied, a larger rise is not usual.
+const MOST_USUAL_RISE: f64 = 0.1;
+
 /// With this much more successful traffic, overload can explain errors and slowness.
 const MORE_TRAFFIC: f64 = 1.3;
 
@@ -109,9 +112,11 @@ impl<'a> Baseline<'a> {
             .or_else(|| self.check_time(&sum, traffic))
     }
 
-    /// Returns true if a sample is worse, and more traffic cannot be the reason.
+    /// Returns true if a sample is worse, and overload cannot be the reason: that needs more traffic, and makes responses slower.
     pub fn is_clearly_worse(&self, step: &Responses) -> bool {
-        self.compare(std::slice::from_ref(step)).is_some() && self.traffic(step.successes()) < MORE_TRAFFIC
+        let is_as_fast = step.p95_ms.zip(self.p95_ms).is_some_and(|(now, usual)| now < usual.level * MORE_TRAFFIC);
+        self.compare(std::slice::from_ref(step)).is_some()
+            && (is_as_fast || self.traffic(step.successes()) < MORE_TRAFFIC)
     }
 
     /// How many times as many responses succeed as before.
@@ -123,7 +128,8 @@ impl<'a> Baseline<'a> {
         // Without earlier requests, every error counts.
         let (UsualValue { level: before, variation }, since) = (self.errors.unwrap_or_default(), sum.error_share());
         let of_new = before + (since - before) / self.share;
-        let is_clear = since - before > DEVIATIONS * (chance(before, sum.all) + variation);
+        let is_clear =
+            since - before > DEVIATIONS * chance(before, sum.all) + (DEVIATIONS * variation).min(MOST_USUAL_RISE);
         let has_risen = self.limits.error_rise.is_some_and(|points| is_clear && of_new > before + points / 100.0);
         // Later, the errors of a droplet that is not replaced would seem to be those of the new ones.
         let most = self.limits.max_errors.filter(|_| self.is_trial && sum.server_errors >= 2.0);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{NextStep, Rollout, StepAction};
-use crate::cluster::{DropletId, Member, ReleaseKind};
+use crate::cluster::{DropletId, MassFailure, Member, ReleaseKind, Role};
 
 /// The CPU usage in percent up to which droplets may take over the requests of others.
 const BEARABLE_CPU: f64 = 80.0;
@@ -13,9 +13,17 @@ impl Rollout<'_> {
         !self.is_judged() && self.record.kind != ReleaseKind::Repair
     }
 
+    /// Returns true if a clone may leave before its successor serves. If most droplets fail whatever their version, none does.
+    fn may_remove_first(&self) -> bool {
+        let observation = self.observation;
+        let is_bad = |m: &Member| m.role == Role::Clone && observation.image_of(m) == Some(self.release.other.image);
+        let among_others = MassFailure::find(observation.members.iter().filter(|member| !is_bad(member)));
+        self.is_going_back() && observation.mass_failure().and(among_others).is_none()
+    }
+
     /// Returns a bad clone whose removal makes room for its successor, unless the minimum needs it.
     pub(super) fn clone_to_make_room(&self) -> Option<DropletId> {
-        let clone = self.outdated().into_iter().next().filter(|_| self.is_going_back())?;
+        let clone = self.outdated().into_iter().next().filter(|_| self.may_remove_first())?;
         let (id, mut without) = (clone.droplet.id, self.observation.clone());
         without.members.retain(|member| member.droplet.id != id);
         if let Some(balancer) = &mut without.load_balancer {
@@ -29,7 +37,8 @@ impl Rollout<'_> {
     pub(super) fn addition(&self, replaced: Vec<DropletId>, needless: &[DropletId]) -> NextStep {
         let mut leaving: BTreeSet<DropletId> = needless.iter().copied().collect();
         let is_full = self.room(false).is_err();
-        let old = self.outdated().into_iter().filter(|old| self.is_going_back() && replaced.contains(&old.droplet.id));
+        let old =
+            self.outdated().into_iter().filter(|old| self.may_remove_first() && replaced.contains(&old.droplet.id));
         for Member { droplet, .. } in old {
             leaving.insert(droplet.id);
             if !is_full && !self.can_do_without(&leaving) {

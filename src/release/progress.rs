@@ -7,8 +7,8 @@ use serde::Serialize;
 use super::verdict::{CHECKS, passed_checks};
 use super::{Deployment, NextStep, StepAction, Waiting, next_step};
 use crate::cluster::{
-    ClusterSpec, DropletId, Image, Observation, ReleaseKind, ReleaseRecord, Role, Verdict, format_time_left, plural,
-    short_list,
+    ClusterSpec, DropletId, Image, Observation, ReleaseKind, ReleaseRecord, ReleaseState, Role, Verdict,
+    format_time_left, plural, short_list,
 };
 use crate::policy::Policy;
 
@@ -161,6 +161,11 @@ impl NextStep {
             Self::Wait(Waiting::Lock(refusal)) => format!("Waiting: {refusal}"),
             Self::Wait(Waiting::Start(ids)) => format!("Waiting for {} to start", names(ids)),
             Self::Wait(Waiting::Doubt(why)) => format!("Watching {target} longer: {why}"),
+            Self::Wait(Waiting::Verdict)
+                if observation.release.as_ref().is_some_and(|r| r.state == ReleaseState::Rejected) =>
+            {
+                "Waiting for the health check".to_owned()
+            }
             Self::Wait(Waiting::Verdict) => {
                 let new: Vec<DropletId> = observation.replacements().map(|new| new.droplet.id).collect();
                 let passed = observation.replacements().map(|new| passed_checks(new, observation)).min();

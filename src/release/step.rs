@@ -234,7 +234,7 @@ impl Rollout<'_> {
     ) -> Result<NextStep, Refusal> {
         let (mut removed, mut needed) = (BTreeSet::new(), None);
         for (new, leaving) in pairs {
-            if !is_removable(leaving, self.spec) || (leaving.is_active() && !leaving.attached) {
+            if !is_removable(leaving, self.spec) || !(leaving.is_off() || leaving.attached) {
                 return Ok(NextStep::Do(StepAction::Keep(vec![new.droplet.id])));
             }
             let is_added = removed.insert(leaving.droplet.id);

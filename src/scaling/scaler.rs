@@ -9,7 +9,7 @@ use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 use crate::cloud::Cloud;
 use crate::cluster::{Backoff, ClusterSpec, FailureClass, Nonce};
 use crate::observe::Observer;
-use crate::policy::Policy;
+use crate::policy::{Policy, Refusal};
 
 use super::result::{Done, DropletResult, HOW_TO_FINISH, Stop, summarize};
 use super::run::{Reader, Reporter, Run, lock};
@@ -128,6 +128,8 @@ fn interrupted(kind: &OperationKind) -> Stop {
 async fn update_backoff<C: Cloud>(run: &Run<C>, results: &[DropletResult]) {
     let failure = results.iter().find_map(|result| match result {
         Err(Stop::Failed { class, .. }) => Some(*class),
+        // The same step may be chosen again, and must not be refused in silence for ever.
+        Err(Stop::Refused(Refusal::NotRemovable { .. })) if run.is_release() => Some(FailureClass::Changed),
         _ => None,
     });
     let has_succeeded = results.iter().any(|result| result.as_ref().is_ok_and(Done::is_complete));

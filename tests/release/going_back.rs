@@ -83,6 +83,21 @@ async fn without_room_bad_clones_make_it_one_at_a_time() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn failing_clones_make_room_unless_the_good_version_fails_too() {
+    for does_base_fail in [false, true] {
+        let mut bench = cluster(2, "");
+        bench.deploy("built").await.succeeds();
+        bench.configure().max = 3;
+        for member in bench.look().await.members.iter().skip(usize::from(!does_base_fail)) {
+            bench.world.with(|world| world.set_unhealthy(member.droplet.id.0, true));
+        }
+        sleep(MINUTE * 10).await;
+        assert_eq!(bench.deploy("--undo").await.result.is_err(), does_base_fail);
+        assert_eq!(bench.versions(), [if does_base_fail { "built" } else { OLD }; 2]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn autoscaling_removes_no_clone_that_the_minimum_needs_after_the_release() {
     let mut bench = cluster(2, "");
     (bench.configure().min, bench.configure().scale_down) = (3, [(Metric::Load, 40.0)].into());

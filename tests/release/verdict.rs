@@ -46,6 +46,27 @@ async fn many_errors_fail_even_if_it_was_as_bad_before_unless_they_are_halved() 
 }
 
 #[tokio::test(start_paused = true)]
+async fn neither_a_wild_past_nor_more_traffic_excuses_a_version_that_always_fails() {
+    let bench = cluster(2, "");
+    answer(&bench, 100.0, |_, world| (world.now_ms() / 10_000 % 7) as f64 / 10.0);
+    sleep(MINUTE * 30).await;
+    answer(&bench, 100.0, |_, _| 0.0);
+    sleep(MINUTE * 2).await;
+    bench.start("a").await;
+    answer(&bench, 300.0, |image, _| f64::from(image == "a"));
+    let started = tokio::time::Instant::now();
+    bench.deploy("a").await.fails();
+    assert!(bench.creates() == 1 && started.elapsed() < MINUTE * 5);
+}
+
+#[tokio::test(start_paused = true)]
+async fn droplets_that_the_simulated_past_has_removed_leave_no_errors() {
+    let bench = Bench::new("cluster.requests_per_droplet = 5.0\nhistory = '0s'\nmetrics.past = '1h'");
+    let responses = bench.controller().read_for_release().await.unwrap().responses.unwrap();
+    assert!(responses[0].server_errors < responses[0].all / 100.0, "{responses:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_bad_version_right_after_another_is_not_compared_with_that() {
     let bench = cluster(2, "");
     answer(&bench, 200.0, |image, _| match image {

@@ -52,10 +52,11 @@ fn versions_are_shown_while_they_differ() {
         let [in_use, other] =
             [0, 1].map(|i| Version { image: seen.snapshots[i].id, size: seen.members[0].droplet.size.slug.clone() });
         seen.release = Some(Release { number: 1, state: ReleaseState::Trial, in_use, other, has_extra: false });
+        seen.releasing = Some(1);
         seen.members[2].droplet.image = Some(seen.snapshots[1].clone());
     });
     screen.expect("VERSION");
-    screen.expect("web-next");
+    screen.expect("Releasing web-next");
 }
 
 #[test]

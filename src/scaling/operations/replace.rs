@@ -204,7 +204,8 @@ impl<C: Cloud> Run<C> {
 
     async fn store_verdict(&self, verdict: Verdict, rollout: &Rollout<'_>) -> DropletResult {
         let (version, why) = (rollout.observation.version_name(rollout.target()), verdict.reason());
-        let accepted = format!("{version} is in use now ({verdict})");
+        let and = if matches!(verdict, Verdict::Works { .. }) { "and" } else { "but" };
+        let accepted = format!("{version} is in use now, {and} {verdict}");
         let record = ReleaseRecord { verdict: Some(verdict), ..rollout.record.clone() };
         let release = if record.has_failed() { rollout.release.rejected() } else { rollout.release.accepted() };
         self.start().write_release(&release, &record, rollout.observation).await?;

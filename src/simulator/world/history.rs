@@ -134,10 +134,12 @@ impl World {
             for (_, machine) in &mut machines {
                 self.advance_machine(machine, true, at, time);
             }
-            let responses = machines.iter().map(|(_, machine)| machine.response());
+            // Droplets that are gone have answered like the others.
+            let count = self.past_droplet_count(time) as usize;
+            let responses = machines.iter().cycle().take(count).map(|(_, machine)| machine.response());
             let existed = |id: &u64| self.droplets.get(id).is_some_and(|droplet| droplet.created_at_ms / 1000 <= time);
             let ids = machines.iter().map(|(id, _)| *id).filter(existed).chain(FIRST_DELETED_ID..);
-            let health = ids.take(self.past_droplet_count(time) as usize).map(|id| (id, true)).collect();
+            let health = ids.take(count).map(|id| (id, true)).collect();
             samples.push((time, (Traffic::new(self.requests_per_second(time), responses), health)));
             at = time;
         }

@@ -11,7 +11,9 @@ use crate::cluster::{
     Member, Metric, Observation, Release, ReleaseKind, ReleaseState, Role, elapsed, format_duration, plural,
 };
 use crate::keymap::KeyAction;
-use crate::release::{NextStep, PastRelease, ReleaseProgress, is_replaceable, release_batches, release_step_duration};
+use crate::release::{
+    NextStep, PastRelease, ReleaseProgress, Waiting, is_replaceable, release_batches, release_step_duration,
+};
 use crate::scaling::Deployment;
 use crate::tui::format::{UNKNOWN, age, fit};
 use crate::tui::view::{Context, Effect, Hint, View};
@@ -32,6 +34,8 @@ pub struct ReleasePage;
 struct VersionState<'a> {
     name: String,
     clones: Vec<&'a Member>,
+    /// Whether the base droplet serves it.
+    has_base: bool,
 }
 
 /// The last release, compared with what was in use before.
@@ -56,7 +60,10 @@ impl<'a> Comparison<'a> {
                 member.role == Role::Clone && version.is_of(&member.droplet, &context.cluster.spec) == Some(true)
             };
             let clones = observation.members.iter().filter(is_clone).collect();
-            VersionState { name: observation.version_name(version), clones }
+            let is_on_base =
+                observation.base_image() == Some(version.image) && (version == old || old.image != new.image);
+            let has_base = is_on_base && observation.base_member().is_some_and(Member::serves);
+            VersionState { name: observation.version_name(version), clones, has_base }
         };
         Some(Self { context, observation, release, old: state(old), new: state(new) })
     }
@@ -88,20 +95,26 @@ impl<'a> Comparison<'a> {
     fn outlook(&self) -> Vec<Line<'static>> {
         let theme = self.context.theme();
         let progress = ReleaseProgress::new(self.observation, &self.context.cluster.spec, &self.context.cluster.policy);
-        let next = self.context.complete(&format!("{}.", progress.text));
+        let text = match (&progress.step, self.context.cluster.running()) {
+            (NextStep::Wait(Waiting::Lock(_)), Some(own)) => own.kind.activity,
+            _ => &progress.text,
+        };
+        let next = self.context.complete(&format!("{text}."));
         match progress.step {
             NextStep::Ended => return vec![format!("Result: {next}").into(), progress.serving().into()],
             NextStep::Blocked(_) => return vec![Line::styled(next, theme.error), progress.serving().into()],
-            _ if self.is_repair() => return vec![next.into(), progress.serving().into()],
+            _ if self.is_repair() || self.release.state == ReleaseState::Rejected => {
+                return vec![next.into(), progress.serving().into()];
+            }
             NextStep::Do(_) | NextStep::Wait(_) => {}
         }
         let (steps, left) = self.steps();
         let spec = &self.context.cluster.spec;
         let time = format_duration(release_step_duration(&spec.timing).saturating_mul(left));
-        let fallback = match self.release.state {
-            ReleaseState::Rejected => format!("New droplets run {}.", self.old.name),
-            ReleaseState::Trial => format!("If it fails, it is removed, and {} stays.", self.old.name),
-            ReleaseState::Accepted => format!("If a new droplet fails, {} is used again.", self.old.name),
+        let fallback = if self.release.state == ReleaseState::Trial {
+            format!("If it fails, it is removed, and {} stays.", self.old.name)
+        } else {
+            format!("If a new droplet fails, {} is used again.", self.old.name)
         };
         let time = if left > 0 { format!("about {time} left") } else { String::new() };
         vec![next.into(), steps.spans.into_iter().chain([Span::styled(time, theme.label)]).collect(), fallback.into()]
@@ -115,19 +128,12 @@ impl<'a> Comparison<'a> {
         let (old, new) = (self.old.clones.iter().copied(), self.new.clones.iter().copied());
         let (old, new) = (old.filter(is_counted).count(), new.filter(is_counted).count());
         let total = old + new;
-        let replaced = match self.release.state {
-            ReleaseState::Trial => None,
-            ReleaseState::Accepted => Some(new),
-            ReleaseState::Rejected => Some(old),
-        };
-        let batches = if self.release.state == ReleaseState::Rejected { vec![total] } else { release_batches(total) };
+        let is_accepted = self.release.state == ReleaseState::Accepted;
         let (mut spans, mut sum, mut left, mut has_current) = (Vec::new(), 0, 0, false);
-        for (index, batch) in batches.into_iter().enumerate() {
+        for (index, batch) in release_batches(total).into_iter().enumerate() {
             sum += batch;
-            let is_trial = index == 0 && self.release.state != ReleaseState::Rejected;
-            let text = if is_trial { "trial".to_owned() } else { plural(batch, "droplet") };
-            let is_accepted = is_trial && self.release.state == ReleaseState::Accepted;
-            let is_done = is_accepted || replaced.is_some_and(|replaced| replaced >= sum.min(total));
+            let text = if index == 0 { "trial".to_owned() } else { plural(batch, "droplet") };
+            let is_done = is_accepted && (index == 0 || new >= sum.min(total));
             spans.push(if is_done {
                 Span::styled(format!("✓ {text}  "), theme.ok)
             } else if has_current {
@@ -152,7 +158,7 @@ impl<'a> Comparison<'a> {
         let versions = [&self.old, &self.new];
         let serving = self.observation.serving().count().max(1);
         let share = |version: &VersionState| {
-            let count = version.clones.iter().filter(|clone| clone.serves()).count();
+            let count = version.clones.iter().filter(|clone| clone.serves()).count() + usize::from(version.has_base);
             format!("{:.0}%", 100.0 * count as f64 / serving as f64)
         };
         let mean = |metric: Metric| {
@@ -206,6 +212,8 @@ impl<'a> Comparison<'a> {
         let height = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_add(2);
         let event_rows = EVENT_ROWS[usize::from(area.height >= 34)];
         let past = self.past(event_rows / 2);
+        let past: Vec<Line> =
+            past.iter().flat_map(|line| wrap(line, area.width)).take((event_rows / 2 + 1).into()).collect();
         let past_rows = if past.is_empty() { 0 } else { u16::try_from(past.len()).unwrap_or(0) + 1 };
         let rows = [
             Constraint::Length(height),

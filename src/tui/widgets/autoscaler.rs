@@ -10,6 +10,7 @@ use super::progress::RunningOperation;
 use super::wrap;
 use crate::cluster::{Metric, elapsed, format_duration, plural};
 use crate::policy::{Decision, Need, Policy, Reason, ScalingAction};
+use crate::release::{NextStep, ReleaseProgress};
 use crate::scaling::{Level, OperationKind, Outcome};
 use crate::text::capitalize;
 use crate::tui::format::clock;
@@ -112,7 +113,7 @@ impl Autoscaler {
         let Some(decision) = cluster.decision.as_deref() else {
             return summary("Connecting", theme.label, String::new(), vec!["Reading the cluster …".into()]);
         };
-        let hint = Line::styled(limits(&cluster.policy), theme.label);
+        let hint = release_step(context).unwrap_or_else(|| Line::styled(limits(&cluster.policy), theme.label));
         if !cluster.auto {
             let scaler = cluster.observation.as_ref().and_then(|seen| seen.scaled_by());
             let title = scaler.map(|scaler| format!("{} scales this cluster", scaler.host));
@@ -132,6 +133,16 @@ impl Autoscaler {
         let style = if decision.action == ScalingAction::NoChange { theme.label } else { theme.capacity };
         summary(title, style, why(decision, &cluster.policy), vec![hint])
     }
+}
+
+/// Says what a running release does. A blocked one is among the problems.
+fn release_step(context: &Context) -> Option<Line<'static>> {
+    let cluster = context.cluster;
+    let observation = cluster.observation.as_ref().filter(|seen| seen.releasing.is_some())?;
+    let version = observation.version_name(observation.release.as_ref()?.target());
+    let ReleaseProgress { step, text, .. } = ReleaseProgress::new(observation, &cluster.spec, &cluster.policy);
+    let title = Span::styled(format!("Releasing {version}  "), context.theme().capacity);
+    (!matches!(step, NextStep::Blocked(_))).then(|| Line::from(vec![title, context.complete(&text).into()]))
 }
 
 /// Returns the reason of a decision.

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::{
-    Backoff, ClusterSpec, DETACHED_TAG, Lock, OperationTag, PROTECT_TAG, ReleaseRecord, elapsed, parse_replaces,
+    Backoff, ClusterSpec, DETACHED_TAG, Lock, OperationTag, PROTECT_TAG, Release, ReleaseRecord, ReleaseState, elapsed,
+    parse_replaces,
 };
 use dropscale::policy::Policy;
 use dropscale::simulator::{Call, World};
@@ -30,6 +31,7 @@ pub(super) struct Seen {
     pub answers: bool,
     /// Its price in dollars.
     pub monthly: u32,
+    pub image: u64,
 }
 
 impl Seen {
@@ -325,14 +327,26 @@ impl Checker {
             .then(|| format!("droplet {id} is shut down although no other droplet is healthy"))
     }
 
-    /// Nothing is removed automatically while most droplets fail.
+    /// Nothing is removed automatically while most droplets fail, unless a version that is being taken back explains that.
     fn check_mass_failure(&self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) -> Option<String> {
         let kind = self.kinds.get(usize::try_from(call.caller / 1000).ok()?);
         let is_automatic = matches!(kind, Some(ActorKind::Watch | ActorKind::Timer | ActorKind::Earlier));
         let is_removal = call.method == "POST" && call.path.starts_with("/v2/tags/dropscale:draining:");
+        if !is_automatic || !is_removal {
+            return None;
+        }
         let checked: Vec<&Seen> = self.in_rotation(before).collect();
         let failing = checked.iter().filter(|d| !d.answers).count();
-        (is_automatic && is_removal && failing * 2 > checked.len() && self.is_health_known(now))
+        let tags = || before.values().flat_map(|d| &d.tags);
+        let release =
+            tags().filter_map(|tag| Release::parse(&self.spec.clone_prefix, tag)).max_by_key(|release| release.number);
+        let is_running = tags().any(|tag| tag.starts_with("dropscale:deploying:"));
+        let bad = release
+            .filter(|release| is_running && release.state == ReleaseState::Rejected)
+            .map(|release| release.other.image);
+        let others = || checked.iter().filter(|d| Some(d.image) != bad);
+        let is_explained = others().filter(|d| !d.answers).count() * 2 <= others().count();
+        (failing * 2 > checked.len() && !is_explained && self.is_health_known(now))
             .then(|| format!("a removal starts while {failing} of {} droplets fail", checked.len()))
     }
 
@@ -494,7 +508,8 @@ pub(super) fn look_at(world: &World) -> BTreeMap<u64, Seen> {
                 .collect();
             #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "whole dollars")]
             let monthly = d.size.price_monthly as u32;
-            let seen = Seen { name: d.name.clone(), tags, status: d.status(), attached, answers, monthly };
+            let seen =
+                Seen { name: d.name.clone(), tags, status: d.status(), attached, answers, monthly, image: d.image };
             (d.id, seen)
         })
         .collect()

@@ -106,8 +106,8 @@ impl Living {
 
     /// Runs the command that a blockage shows. Some need a person to raise a limit.
     async fn free(&mut self, blockage: &Blockage, seen: &Observation, machine: &mut Machine) {
-        let line =
-            blockage.command.as_deref().filter(|_| !self.raise_limit(&blockage.refusal, blockage.command.is_some()));
+        let is_raised = self.raise_limit(&blockage.refusal, blockage.command.is_some());
+        let line = blockage.command.as_deref().filter(|_| !is_raised);
         self.command(line.unwrap_or("dropscale deploy"), seen, machine).await;
     }
 
