@@ -39,6 +39,12 @@ pub const EXIT_CODES: &str = "
   3  refused: a limit, the cooldown, --read-only, not confirmed, or another operation is running
   4  the API token is invalid or lacks a scope";
 
+/// These commands change something without asking. Scripts pass `--yes` to them all the same.
+fn accept_yes(command: clap::Command) -> clap::Command {
+    let yes = clap::Arg::new("yes").short('y').long("yes").action(clap::ArgAction::SetTrue).hide(true);
+    if ["auto", "limits", "pause", "resume", "run"].contains(&command.get_name()) { command.arg(yes) } else { command }
+}
+
 fn help_end() -> String {
     format!(
         "Without a command, dropscale opens the terminal interface.\n\nExamples:{EXAMPLES}\n\nExit codes:{EXIT_CODES}"
@@ -48,7 +54,7 @@ fn help_end() -> String {
 /// Monitor and autoscale a cluster of DigitalOcean Droplets from the terminal
 #[derive(Debug, Clone, Parser)]
 #[command(name = "dropscale", version, after_help = help_end(), styles = STYLES, max_term_width = 100)]
-#[command(subcommand_help_heading = "Commands")]
+#[command(subcommand_help_heading = "Commands", mut_subcommands = accept_yes)]
 pub struct Cli {
     /// The command. Without one, the terminal interface opens.
     #[command(subcommand)]
@@ -339,9 +345,9 @@ pub struct LimitsArgs {
 /// The arguments of `pause`.
 #[derive(Debug, Clone, Args)]
 pub struct PauseArgs {
-    /// How long to pause, such as 2h. At most 30d
+    /// How long to pause, such as 2h, or until when, such as 18:00. At most 30d
     #[arg(value_parser = pause_time)]
-    pub time: Duration,
+    pub time: Moment,
 }
 
 /// The arguments of `unlock`.
@@ -414,6 +420,9 @@ pub struct RunArgs {
     /// How long to wait for the command on each droplet
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = interval)]
     pub timeout: Duration,
+    /// Pass the standard input to the command on each droplet, 16 MiB at most
+    #[arg(long)]
+    pub stdin: bool,
     /// Take one droplet after another out of the load balancer for the command
     #[arg(long)]
     pub rolling: bool,
@@ -431,9 +440,9 @@ pub struct LogsArgs {
     /// Continue with new lines and new droplets
     #[arg(short, long)]
     pub follow: bool,
-    /// How far to go back
-    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
-    pub since: Duration,
+    /// How far to go back, such as 2h, 18:00 or "2026-11-28 06:00"
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = Moment::parse_past)]
+    pub since: Moment,
     /// Only show lines with this text, in upper or lower case
     #[arg(long, value_name = "TEXT")]
     pub grep: Option<String>,
@@ -454,9 +463,9 @@ pub struct LogsArgs {
 /// The arguments of `history`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct HistoryArgs {
-    /// Only show this period, such as 24h or 7d
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-    pub since: Option<Duration>,
+    /// Only show this period, such as 24h, 7d or 2026-11-28
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse_past)]
+    pub since: Option<Moment>,
     /// Only show the latest entries
     #[arg(long, value_name = "NUMBER")]
     pub limit: Option<usize>,
@@ -560,8 +569,13 @@ fn interval(text: &str) -> Result<Duration, String> {
     duration_within(text, Duration::from_secs(1), Duration::from_secs(86_400))
 }
 
-fn pause_time(text: &str) -> Result<Duration, String> {
-    duration_within(text, Duration::from_secs(60), Duration::from_secs(30 * 86_400))
+pub(crate) const LONGEST_PAUSE: Duration = Duration::from_secs(30 * 86_400);
+
+fn pause_time(text: &str) -> Result<Moment, String> {
+    match Moment::parse(text)? {
+        Moment::After(_) => duration_within(text, Duration::from_secs(60), LONGEST_PAUSE).map(Moment::After),
+        moment => Ok(moment),
+    }
 }
 
 fn duration_within(text: &str, min: Duration, max: Duration) -> Result<Duration, String> {

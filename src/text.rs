@@ -132,7 +132,8 @@ pub fn capitalize(text: &str) -> String {
 pub fn add_flags(message: &str, flags: &str) -> String {
     let complete = |(index, part): (usize, &str)| {
         let is_command = index % 2 == 1 && part.starts_with("dropscale ");
-        if is_command { format!("{part}{flags}") } else { part.to_owned() }
+        let (own, remote) = part.split_at(part.find(" -- ").unwrap_or(part.len()));
+        if is_command { format!("{own}{flags}{remote}") } else { part.to_owned() }
     };
     message.split('`').enumerate().map(complete).collect::<Vec<_>>().join("`")
 }
@@ -146,6 +147,7 @@ mod tests {
         let message = "dropscale did not create it; run `dropscale adopt`, or see `doctl compute droplet list`";
         let complete = message.replace("adopt", "adopt --config 'my files/web.toml'");
         assert_eq!(add_flags(message, " --config 'my files/web.toml'"), complete);
+        assert_eq!(add_flags("`dropscale run -- id`", " --cluster a"), "`dropscale run --cluster a -- id`");
     }
 
     #[test]

@@ -205,8 +205,8 @@ fn a_file_needs_neither_configuration_nor_token() {
 fn an_ambiguous_file_is_refused_with_the_option_that_settles_it() {
     let home = tempfile::tempdir().unwrap();
     let file = home.path().join("requests.csv");
-    let rows: Vec<String> = (0..60).map(|minute| format!("2026-03-02 10:{minute:02},{}.5\n", 30 + minute)).collect();
-    std::fs::write(&file, format!("time,requests\n{}", rows.concat())).unwrap();
+    let rows: Vec<String> = (0..60).map(|minute| format!("2026-03-02 10:{minute:02},{}.5\n", 90 - minute)).collect();
+    std::fs::write(&file, format!("time,requests_total\n{}", rows.concat())).unwrap();
     let file = file.to_str().unwrap();
     let (code, _, err) = program(home.path(), None, &["--trace", file]);
     assert_eq!(code, 2, "{err}");

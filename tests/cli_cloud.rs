@@ -805,3 +805,48 @@ fn the_next_command_knows_the_requests_of_two_weeks() {
     }
     assert!(read[0] >= 26 && read[1] <= 2, "{read:?}");
 }
+
+#[test]
+fn a_limit_that_is_not_named_follows_the_schedule() {
+    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+    let config = home.path().join("config.toml");
+    let [from, until] = [1, 2].map(|hours| jiff::Timestamp::now() + Duration::from_secs(hours * 3600));
+    let cluster = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
+    std::fs::write(&config, format!("{cluster}schedule = [{{ at = '{from}', until = '{until}', min = 4 }}]")).unwrap();
+    let limits = |flags: &[&str]| {
+        let output = program(home.path(), &api.url, &["limits", "-o", "text"])
+            .arg("--config")
+            .arg(&config)
+            .args(flags)
+            .output()
+            .unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    let set = limits(&["--max", "200", "--until", "2d", "--yes"]);
+    assert!(set.contains("the account allows only") && set.contains("lb takes only"), "{set}");
+    let shown = limits(&[]);
+    assert!(shown.starts_with("min 1, max 200") && shown.contains("min 4, max 200"), "{shown}");
+}
+
+#[test]
+fn a_part_that_cannot_be_read_does_not_void_the_rest() {
+    let api = Api::new(1, 0.1);
+    api.tag(
+        "base",
+        &dropscale::cluster::LogEntry::new(
+            jiff::Timestamp::now(),
+            (1, 2),
+            dropscale::cluster::LoggedReason::word("manual"),
+            "elsewhere",
+        )
+        .tag("web"),
+    );
+    let is_broken = |path: &str| path.starts_with("/v2/actions") || path.contains("invoices");
+    api.world.with(|world| {
+        world.inject(
+            move |call| if is_broken(&call.path) { ApiFault::Error(ApiError::new(422, "no")) } else { ApiFault::None },
+        )
+    });
+    assert_eq!(run(&api.url, &["cost"]).1["is_complete"], false);
+    assert!(run(&api.url, &["history", "--since", "1 hour ago"]).1.to_string().contains("elsewhere"));
+}

@@ -55,6 +55,8 @@ fn droplet(number: u64) -> Droplet {
         vpc: None,
         tags: vec!["web".to_owned()],
         addresses: Vec::new(),
+        has_volumes: false,
+        is_from_marketplace: false,
         features: Vec::new(),
     }
 }
@@ -133,6 +135,10 @@ fn a_clone_that_stays_unhealthy_is_replaced_only_if_configured() {
     assert_eq!((decision.action, decision.target()), (ScalingAction::Down, Some(DropletId(1))), "{decision}");
     assert!(Change::Down(only(decision.target())).plan(&seen, &spec(), &replacing, PlanOptions::default()).is_ok());
     assert_eq!(decide(&seen, &policy()).action, ScalingAction::NoChange, "this is off by default");
+    let up_only = Policy { mode: dropscale::policy::ScalingMode::UpOnly, ..replacing.clone() };
+    for policy in [up_only, Policy { min: 4, max: 9, max_monthly_cost: Some(1), ..replacing.clone() }] {
+        assert_eq!(decide(&seen, &policy).action, ScalingAction::Down, "replacing is not scaling down");
+    }
     let mut recovered = seen.clone();
     (recovered.members[1].health, recovered.members[1].failing_since) = (Health::Healthy, None);
     let refused = Change::Down(only(decision.target()))

@@ -235,7 +235,7 @@ fn missing_values_are_gaps() {
 #[test]
 fn what_is_ambiguous_is_refused_with_the_option_that_settles_it() {
     for (text, message) in [
-        ("time,requests\n0,5.5\n60,6\n", "the numbers can be a rate, a count or an average. Use --unit second"),
+        ("time,requests_total\n0,6.5\n60,6\n", "the numbers can be a rate, a count or an average. Use --unit second"),
         ("time,rps\r\n0,\"7,200\"\r\n", "line 2: 7,200 can be 7200 or 7.2. Use --decimal point or --decimal comma"),
         ("time;rps\n0;7.200\n60;8.400\n", "line 2: 7.200 can be 7.2 or 7200. Use --decimal point or --decimal comma"),
         (
@@ -317,5 +317,29 @@ proptest! {
                 prop_assert!(samples.iter().all(|sample| sample.value.is_finite() && sample.value >= 0.0));
             }
         }
+    }
+}
+
+#[test]
+fn a_unit_counts_wherever_the_file_states_it() {
+    for (text, is_assumed) in [
+        ("time,requests\n0,120 req/s\n60,120 req/s\n", false),
+        ("#time,requests per second,errors\n0,120,1\n60,120,1\n", false),
+        ("# in requests per second\ntime,requests\n0,120\n60,120\n", false),
+        ("time,requests,unit\n1772445600,120,req/s\n1772445660,120,req/s\n", false),
+        ("elapsed_ms,requests\n0,7200\n60000,7200\n", true),
+        ("time,requests\n0,7200\n60,7200.5\n", true),
+    ] {
+        let trace = read(text).unwrap();
+        assert_eq!((rates(&trace)[0], trace.is_unit_assumed), (120.0, is_assumed), "{text}");
+    }
+}
+
+#[test]
+fn an_endless_line_is_refused() {
+    for start in ["", "time,requests\n0,1\n", "a - - [02/Mar/2026:13:05:00 +0100] \"GET /\"\n"] {
+        let input = std::io::Read::chain(start.as_bytes(), std::io::repeat(b'x'));
+        let error = trace::read(input, &TraceOptions::default()).unwrap_err();
+        assert!(format!("{error:?}").contains("a line is larger than 1 MiB"), "{error:?}");
     }
 }

@@ -22,6 +22,7 @@ pub fn observe(spec: &ClusterSpec, at: Timestamp, count: usize, price: Option<Pr
         health_check: None,
         forwards_http: true,
         request_timeout: None,
+        nodes: 1,
         members: Vec::new(),
     };
     let snapshot = Image {
@@ -58,6 +59,8 @@ pub fn member(spec: &ClusterSpec, id: u64, created_at: Timestamp, price: Option<
         vpc: None,
         tags: vec![spec.tag.clone()],
         addresses: Vec::new(),
+        has_volumes: false,
+        is_from_marketplace: false,
         features: Vec::new(),
     };
     Member { health: Health::Healthy, ..Member::new(droplet, role, true) }

@@ -1,6 +1,5 @@
 //! What a cluster costs in the current month: from the invoice as far as that is known, and otherwise from the lifetimes of its droplets.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::civil::Date;
@@ -8,9 +7,9 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
 use serde::Serialize;
 
-use super::{ClusterSpec, DropletId, Observation, Price, clone_number, elapsed};
+use super::{ClusterSpec, DropletId, Member, Observation, Price, clone_number, elapsed};
 
-/// The price of a load balancer with one node. The API does not tell it.
+/// The price of each node of a load balancer. The API does not tell it.
 const LOAD_BALANCER: Price = Price { hourly: 12.0 / 672.0, monthly: 12.0 };
 
 /// An item of the invoice for the current month. DigitalOcean updates it once a day.
@@ -22,10 +21,10 @@ pub struct InvoiceItem {
     pub uuid: Option<String>,
     /// What it is, such as `web001 (s-1vcpu-2gb)`.
     pub description: String,
-    /// The price in US dollars.
-    pub amount: f64,
-    /// Until when it is included.
-    pub until: Timestamp,
+    /// The price in US dollars, if known.
+    pub amount: Option<f64>,
+    /// Until when it is included, if known.
+    pub until: Option<Timestamp>,
 }
 
 /// The bill of a cluster for one month, in US dollars.
@@ -39,6 +38,28 @@ pub struct Bill {
     pub forecast: f64,
     /// False if deleted droplets or prices are unknown, so that it is more.
     pub is_complete: bool,
+    /// The part for the droplets that exist.
+    pub droplets: BillPart,
+    /// The part for clones that were deleted, if known.
+    pub deleted_droplets: Option<BillPart>,
+    /// The part for the load balancer, if it was found.
+    pub load_balancer: Option<BillPart>,
+}
+
+/// A part of a bill.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+pub struct BillPart {
+    /// What it has cost so far.
+    pub so_far: f64,
+    /// What it will have cost at the end of the month.
+    pub forecast: f64,
+}
+
+impl BillPart {
+    fn sum(parts: impl Iterator<Item = Self>) -> Self {
+        let (so_far, forecast) = parts.fold((0.0, 0.0), |sum, part| (sum.0 + part.so_far, sum.1 + part.forecast));
+        Self { so_far, forecast }
+    }
 }
 
 /// A month, and what the invoice says about it.
@@ -51,12 +72,14 @@ struct Month<'a> {
 
 impl Month<'_> {
     /// Returns what a resource costs until now and until the end of the month. DigitalOcean never charges more than the monthly price.
-    fn charge(&self, is_it: impl Fn(&InvoiceItem) -> bool, created_at: Timestamp, price: Price) -> [f64; 2] {
-        let items = || self.invoice.iter().filter(|item| is_it(item));
-        let billed: f64 = items().map(|item| item.amount).sum();
-        let from = items().map(|item| item.until).max().unwrap_or(created_at).max(self.start);
+    fn charge(&self, is_it: impl Fn(&InvoiceItem) -> bool, created_at: Timestamp, price: Price) -> BillPart {
+        let items = || self.invoice.iter().filter(|item| is_it(item)).filter_map(|item| item.amount.zip(item.until));
+        let billed: f64 = items().map(|(amount, _)| amount).sum();
+        let from = items().map(|(_, until)| until).max().unwrap_or(created_at).max(self.start);
         let hours = |until| elapsed(from, until).as_secs_f64() / 3600.0;
-        [self.now, self.end].map(|until| (billed + price.hourly * hours(until)).min(price.monthly).max(billed))
+        let [so_far, forecast] =
+            [self.now, self.end].map(|until| (billed + price.hourly * hours(until)).min(price.monthly).max(billed));
+        BillPart { so_far, forecast }
     }
 }
 
@@ -69,36 +92,38 @@ impl Bill {
         let midnight = |date: Date| date.to_zoned_datetime(TimeZone::UTC).map_or(now, |time| time.timestamp());
         let end = first.checked_add(1.month()).map_or(now, midnight);
         let month = Month { start: midnight(first), now, end, invoice: invoice.unwrap_or_default() };
-        let mut total = [0.0; 2];
-        let mut add = |charge: [f64; 2]| total = [total[0] + charge[0], total[1] + charge[1]];
-        let mut has_unknown_price = false;
-        for droplet in observation.members.iter().map(|member| &member.droplet) {
-            match droplet.size.price {
-                Some(price) => add(month.charge(|item| item.droplet == Some(droplet.id), droplet.created_at, price)),
-                None => has_unknown_price = true,
-            }
-        }
-        if let Some(balancer) = &observation.load_balancer {
-            add(month.charge(|item| item.uuid.as_ref() == Some(&balancer.id.0), month.start, LOAD_BALANCER));
-        }
-        month.deleted(observation, spec).into_values().for_each(|amount| add([amount; 2]));
-        let [so_far, forecast] = total;
-        Self { month: first, so_far, forecast, is_complete: invoice.is_some() && !has_unknown_price }
+        let charge = |Member { droplet, .. }: &Member| {
+            Some(month.charge(|item| item.droplet == Some(droplet.id), droplet.created_at, droplet.size.price?))
+        };
+        let existing: Vec<Option<BillPart>> = observation.members.iter().map(charge).collect();
+        let deleted = month.deleted(observation, spec);
+        let load_balancer = observation.load_balancer.as_ref().map(|balancer| {
+            let nodes = f64::from(balancer.nodes);
+            let price = Price { hourly: LOAD_BALANCER.hourly * nodes, monthly: LOAD_BALANCER.monthly * nodes };
+            month.charge(|item| item.uuid.as_ref() == Some(&balancer.id.0), month.start, price)
+        });
+        let is_complete = invoice.is_some() && !existing.contains(&None) && !deleted.contains(&None);
+        let droplets = BillPart::sum(existing.into_iter().flatten());
+        let deleted_droplets = invoice.map(|_| BillPart::sum(deleted.into_iter().flatten()));
+        let BillPart { so_far, forecast } =
+            BillPart::sum([Some(droplets), deleted_droplets, load_balancer].into_iter().flatten());
+        Self { month: first, so_far, forecast, is_complete, droplets, deleted_droplets, load_balancer }
     }
 }
 
 impl Month<'_> {
     /// Returns what the clones cost that no longer exist. Only their names are left.
-    fn deleted(&self, observation: &Observation, spec: &ClusterSpec) -> BTreeMap<DropletId, f64> {
-        let mut amounts = BTreeMap::new();
-        for item in self.invoice {
+    fn deleted(&self, observation: &Observation, spec: &ClusterSpec) -> Vec<Option<BillPart>> {
+        let is_deleted = |item: &&InvoiceItem| {
             let name = item.description.split(' ').next().unwrap_or_default();
-            let is_clone = clone_number(&spec.clone_prefix, name).is_some();
-            if let Some(id) = item.droplet.filter(|id| is_clone && observation.member(*id).is_none()) {
-                *amounts.entry(id).or_default() += item.amount;
-            }
-        }
-        amounts
+            clone_number(&spec.clone_prefix, name).is_some()
+                && item.droplet.is_some_and(|id| observation.member(id).is_none())
+        };
+        self.invoice
+            .iter()
+            .filter(is_deleted)
+            .map(|item| item.amount.map(|so_far| BillPart { so_far, forecast: so_far }))
+            .collect()
     }
 }
 
@@ -108,7 +133,7 @@ pub const INVOICE_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::{Droplet, LoadBalancer, Member, Membership, Role};
+    use crate::cluster::{Droplet, LoadBalancer, Membership, Role};
     use crate::scaling::tests::spec;
 
     fn at(text: &str) -> Timestamp {
@@ -144,8 +169,8 @@ mod tests {
             droplet: droplet.map(DropletId),
             uuid: droplet.is_none().then(|| "lb-1".to_owned()),
             description: description.to_owned(),
-            amount,
-            until: at("2026-11-16T00:00:00Z"),
+            amount: Some(amount),
+            until: Some(at("2026-11-16T00:00:00Z")),
         };
         let invoice = [
             item(Some(1), "web-base (s-1vcpu-2gb)", 6.0),
@@ -156,5 +181,10 @@ mod tests {
         let bill = Bill::new(&observation, &spec(), Some(&invoice));
         // Twelve hours of two droplets and the load balancer are not on the invoice yet.
         assert_eq!(rounded(bill), (14.14, 31.93, true));
+        observation.load_balancer.as_mut().unwrap().nodes = 5;
+        let odd =
+            [InvoiceItem { amount: None, ..invoice[1].clone() }, InvoiceItem { until: None, ..invoice[3].clone() }];
+        let bill = Bill::new(&observation, &spec(), Some(&odd));
+        assert_eq!((bill.load_balancer.unwrap().forecast, bill.is_complete), (60.0, false));
     }
 }

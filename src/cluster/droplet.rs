@@ -137,6 +137,10 @@ pub struct Droplet {
     pub addresses: Vec<Address>,
     /// The API's names of enabled features, such as `monitoring`.
     pub features: Vec<String>,
+    /// Whether it is known to have volumes.
+    pub has_volumes: bool,
+    /// Whether it was created from an image of the Marketplace.
+    pub is_from_marketplace: bool,
 }
 
 /// The role of a droplet in its cluster. A clone is recognised by its ownership tag, never by its name.
@@ -187,6 +191,8 @@ impl Droplet {
             vpc: None,
             tags: vec!["web".to_owned()],
             addresses: Vec::new(),
+            has_volumes: false,
+            is_from_marketplace: false,
             features: Vec::new(),
         }
     }
@@ -225,10 +231,17 @@ impl Droplet {
         format!("ssh root@{} '{command}'", self.public_ip().unwrap_or(&self.name))
     }
 
+    /// Like [`Self::ssh_command`], with the user and the address of the configuration.
+    pub(crate) fn run_command(&self, command: &str) -> String {
+        format!("dropscale run --on {} -- {}", shell_words::quote(&self.name), shell_words::quote(command))
+    }
+
+    pub(crate) const INSTALL_AGENT: &str = "curl -sSL https://repos.insights.digitalocean.com/install.sh | sudo bash";
+
     /// Returns the command that installs DigitalOcean's metrics agent.
     #[must_use]
     pub fn install_agent_command(&self) -> String {
-        self.ssh_command("curl -sSL https://repos.insights.digitalocean.com/install.sh | sudo bash")
+        self.ssh_command(Self::INSTALL_AGENT)
     }
 
     /// The operation that is adding it.

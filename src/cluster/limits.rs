@@ -3,7 +3,7 @@
 //!
 //! | tag | on | means |
 //! |---|---|---|
-//! | `dropscale:limits:<prefix>:<unix>:<until>:<min>:<max>` | base | these limits apply until then; the newest counts |
+//! | `dropscale:limits:<prefix>:<unix>:<until>:<min>:<max>` | base | these limits apply until then; the newest counts. An empty one is open |
 
 use std::time::Duration;
 
@@ -19,15 +19,24 @@ pub struct TemporaryLimits {
     pub at: Timestamp,
     /// When they end.
     pub until: Timestamp,
-    /// The minimum.
+    /// The minimum, or 0 if it follows the schedule.
     pub min: usize,
-    /// The maximum.
+    /// The maximum, or 0 if it follows the schedule.
     pub max: usize,
 }
 
 impl TemporaryLimits {
     /// Says when they may end.
     pub const PERIOD: &'static str = "the limits must end within the next 90 days";
+
+    /// A limit that is left to the schedule.
+    pub(crate) const OPEN: usize = 0;
+
+    /// Returns the minimum and the maximum, with these values for open ones.
+    pub(crate) fn or(&self, min: usize, max: usize) -> (usize, usize) {
+        let choose = |own, other| if own == Self::OPEN { other } else { own };
+        (choose(self.min, min), choose(self.max, max))
+    }
 
     /// Returns true if limits that are set now may end then.
     #[must_use]
@@ -40,8 +49,9 @@ impl TemporaryLimits {
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
         let mut parts = tag.strip_prefix("dropscale:limits:")?.strip_prefix(prefix)?.strip_prefix(':')?.split(':');
         let (at, until) = (parse_unix_seconds(parts.next()?)?, parse_unix_seconds(parts.next()?)?);
-        let (min, max) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
-        (parts.next().is_none() && min <= max).then_some(Self { at, until, min, max })
+        let count = |text: &str| if text.is_empty() { Some(Self::OPEN) } else { text.parse().ok() };
+        let (min, max) = (count(parts.next()?)?, count(parts.next()?)?);
+        (parts.next().is_none() && (min <= max || max == Self::OPEN)).then_some(Self { at, until, min, max })
     }
 
     /// Parses the tags that belong to this clone prefix. The last limits count.
@@ -55,7 +65,8 @@ impl TemporaryLimits {
     /// Their tag.
     #[must_use]
     pub fn tag(&self, prefix: &str) -> String {
-        let Self { at, until, min, max } = self;
+        let Self { at, until, min, max } = *self;
+        let [min, max] = [min, max].map(|count| if count == Self::OPEN { String::new() } else { count.to_string() });
         format!("dropscale:limits:{prefix}:{}:{}:{min}:{max}", at.as_second(), until.as_second())
     }
 }

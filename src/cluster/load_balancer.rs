@@ -88,6 +88,8 @@ pub struct LoadBalancer {
     /// How long it lets a request take, if known.
     #[serde(skip)]
     pub request_timeout: Option<std::time::Duration>,
+    /// The number of its nodes, each of which is billed.
+    pub nodes: u32,
     /// Its droplets, also if they are selected by tag.
     pub members: Vec<DropletId>,
 }
@@ -109,6 +111,7 @@ impl LoadBalancer {
             health_check: None,
             forwards_http: true,
             request_timeout: None,
+            nodes: 1,
             members: Vec::new(),
         }
     }
@@ -118,7 +121,7 @@ impl LoadBalancer {
     pub fn health_check_command(&self, droplet: &Droplet) -> String {
         let check = self.health_check.as_ref();
         let url = check.map_or_else(|| "http://localhost/".to_owned(), |check| check.url("localhost"));
-        droplet.ssh_command(&format!("curl -i {url}"))
+        droplet.run_command(&format!("curl -i {}", shell_words::quote(&url)))
     }
 
     /// Returns true if it lists this droplet.

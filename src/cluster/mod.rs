@@ -31,7 +31,7 @@ mod verdict;
 mod versions;
 
 pub use backoff::{Backoff, FailureClass};
-pub use bill::{Bill, INVOICE_INTERVAL, InvoiceItem};
+pub use bill::{Bill, BillPart, INVOICE_INTERVAL, InvoiceItem};
 pub use cost::{Cost, Price};
 pub use droplet::{Address, Droplet, DropletId, DropletStatus, IDLE_FREE_MEMORY, Image, Role, Size};
 pub use firewall::Firewall;

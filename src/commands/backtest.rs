@@ -71,6 +71,9 @@ async fn replay_file(
 ) -> Result<Report, Failure> {
     let trace = read_file(file, &args.trace_options)?;
     console.note(&format!("{}: {trace}", file.display()));
+    if trace.is_unit_assumed {
+        console.note("The file names no unit, so that one is assumed. --unit chooses another");
+    }
     let (earlier, traffic) = split(&trace.samples, args.days);
     let traffic = traffic.filter(|traffic| traffic.peak() > 0.0).ok_or_else(|| {
         let days = plural(args.days as usize, "day");

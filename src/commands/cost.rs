@@ -5,7 +5,7 @@ use std::fmt::Write;
 use serde_json::{Value, json};
 
 use crate::cloud::{Cloud, CloudErrorKind};
-use crate::cluster::Bill;
+use crate::cluster::{Bill, plural};
 use crate::program::console::{Console, Ink, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
@@ -15,12 +15,11 @@ pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut observer = session.observer();
     let (observation, invoice) = futures::future::join(observer.read(), session.client.invoice()).await;
     let observation = observation?;
-    let invoice = match invoice {
-        Ok(invoice) => Some(invoice),
-        Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => None,
-        Err(error) => return Err(error.into()),
-    };
-    let bill = Bill::new(&observation, session.spec(), invoice.as_deref());
+    let lacks_scope = invoice.as_ref().is_err_and(|error| matches!(error.kind, CloudErrorKind::MissingScope { .. }));
+    if let (Err(error), false) = (&invoice, lacks_scope) {
+        console.warn(&format!("deleted droplets are missing, because the invoice cannot be read: {}", error.explain()));
+    }
+    let bill = Bill::new(&observation, session.spec(), invoice.as_deref().ok());
     let text = || {
         let at_least = if bill.is_complete { "" } else { "at least " };
         let month = bill.month.strftime("%B %Y");
@@ -28,7 +27,16 @@ pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
             format!("{}, {month}\n", console.style.paint(Ink::Strong, &safe(&session.spec().name, console.style)));
         let _ = writeln!(text, "  so far            {at_least}${:.2}", bill.so_far);
         let _ = writeln!(text, "  end of the month  {at_least}${:.2} if nothing changes", bill.forecast);
-        if invoice.is_none() {
+        let nodes = observation.load_balancer.as_ref().map_or(1, |balancer| balancer.nodes as usize);
+        for (name, part) in [
+            (plural(observation.members.len(), "droplet"), Some(bill.droplets)),
+            ("deleted droplets".to_owned(), bill.deleted_droplets),
+            (format!("load balancer, {}", plural(nodes, "node")), bill.load_balancer),
+        ] {
+            let amounts = part.map(|part| format!("${:.2} so far, ${:.2} in the end", part.so_far, part.forecast));
+            let _ = writeln!(text, "    {name:<24} {}", amounts.as_deref().unwrap_or("unknown"));
+        }
+        if lacks_scope {
             text += "Droplets that no longer exist are missing. To include them, add the scope billing:read to the token.\n";
         }
         text

@@ -2,7 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
+
 use crate::cluster::{DropletId, Health, Member, Observation, Problem, Role, short_list};
+use crate::config::Moment;
+use crate::policy::Schedule;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
@@ -37,6 +41,8 @@ impl DropletChoice {
 
     /// Finds the droplets that the words name. Without any, all droplets are selected.
     pub fn new(words: &[String], observation: &Observation) -> Result<Self, Failure> {
+        let is_all = words == ["all"] && observation.members.iter().all(|member| member.droplet.name != "all");
+        let words = if is_all { &[] } else { words };
         let wanted = words.iter().filter(|word| *word != UNHEALTHY);
         let ids = wanted.map(|name| Ok(find_member(observation, name.trim(), Role::Clone)?.droplet.id));
         let named = Some(ids.collect::<Result<_, Failure>>()?).filter(|_| !words.is_empty());
@@ -72,6 +78,15 @@ impl DropletChoice {
         let is_skipped = self.skips_guests && member.role == Role::Guest;
         is_in(&self.named) || !is_skipped && (self.named.is_none() || is_in(&self.unhealthy))
     }
+}
+
+/// Returns the time that `--since` means. Unless it is a duration, says how it was understood.
+pub fn find_start(since: Moment, now: Timestamp, schedule: &Schedule, console: Console) -> Result<Timestamp, Failure> {
+    let start = since.resolve_past(now, &schedule.time_zone).map_err(|why| Failure::new(Exit::Usage, why))?;
+    if !matches!(since, Moment::After(_)) {
+        console.note(&format!("Since {}", schedule.format(start)));
+    }
+    Ok(start)
 }
 
 /// Returns the member with this name or id. If there is none, the error suggests a similar name among the droplets with

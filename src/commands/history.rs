@@ -12,10 +12,11 @@ use serde_json::{Value, json};
 use shell_words::quote;
 use tokio::time::{sleep, timeout};
 
+use super::find::find_start;
 use super::text::{Cell, TextTable, plain};
 use crate::cli::{Global, HistoryArgs, OutputFormat};
 use crate::cloud::digitalocean::{Client, ClientOptions};
-use crate::cloud::{ActionStatus, Cloud, CloudErrorKind, DropletAction};
+use crate::cloud::{ActionStatus, Cloud, CloudError, CloudErrorKind, DropletAction};
 use crate::cluster::{DropletId, LogEntry, ReleaseRecord, elapsed, format_duration, plural};
 use crate::config::{self, Config, Environment};
 use crate::journal::{self, Record, RecordKind, Tail};
@@ -25,7 +26,7 @@ use crate::program::exit::{Exit, Failure};
 use crate::release::PastRelease;
 use crate::scaling::OperationKind;
 
-/// The timeout for reading the cloud. After that, only the journal is shown.
+/// The timeout for each part that is read from the cloud.
 const CLOUD_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The state folder of the systemd unit.
@@ -80,7 +81,9 @@ pub async fn run(
     let mut tail = Tail::new(&folder);
     records.retain(is_wanted);
     let cloud = match &config {
-        Ok(config) => read_cloud(config, global, environment, console).await,
+        Ok(config) => {
+            or_nothing(Box::pin(read_cloud(config, global, environment, console)).await, "only the journal", console)
+        }
         Err(_) => CloudHistory::default(),
     };
     if let Some(account) = &cloud.account {
@@ -88,7 +91,9 @@ pub async fn run(
         records.retain(|record| record.account.as_ref().is_none_or(|other| other == account));
     }
     let mut entries = merge(records, cloud);
-    if let Some(start) = args.since.and_then(|since| Timestamp::now().checked_sub(since).ok()) {
+    if let Some(since) = args.since {
+        let schedule = config.as_ref().map(|config| config.cluster().policy.schedule.clone()).unwrap_or_default();
+        let start = find_start(since, Timestamp::now(), &schedule, console)?;
         entries.retain(|entry| entry.at() >= start);
     }
     if entries.is_empty() && !args.follow && console.format == OutputFormat::Text {
@@ -168,37 +173,56 @@ fn cannot_read(folder: &Path, error: &io::Error) -> Failure {
 }
 
 /// Reads the history that DigitalOcean keeps. The number of requests does not depend on the number of droplets.
-async fn read_cloud(config: &Config, global: &Global, environment: &Environment, console: Console) -> CloudHistory {
-    let read = async {
-        let token = config::token(&global.flags, environment)?;
-        let client = Arc::new(Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?);
-        let tag = &config.cluster().spec.tag;
-        let (droplets, account, actions, tags) =
-            future::join4(client.droplets(tag), client.account(), client.recent_actions(), client.tags()).await;
-        let tags = tags?;
-        let log = LogEntry::parse_all(&config.cluster().spec.clone_prefix, tags.iter().map(|tag| tag.name.as_str()));
-        let actions = match actions {
+async fn read_cloud(
+    config: &Config,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<CloudHistory, Failure> {
+    let token = config::token(&global.flags, environment)?;
+    let client = Arc::new(Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?);
+    let spec = &config.cluster().spec;
+    let actions = async {
+        match client.recent_actions().await {
             // Nothing else needs this scope.
-            Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => Vec::new(),
-            actions => actions?,
-        };
-        let (spec, mut releases) = (&config.cluster().spec, Vec::new());
-        if tags.iter().any(|tag| ReleaseRecord::parse(&spec.clone_prefix, &tag.name).is_some()) {
-            match Box::pin(Observer::new(client, Arc::clone(spec), MetricSelection::default()).read()).await {
-                Ok(observation) => releases = PastRelease::all(&observation),
-                Err(error) => console.warn(&format!("showing no releases: {}", error.explain())),
-            }
+            Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => Ok(Vec::new()),
+            actions => actions,
         }
-        let droplets = droplets?.into_iter().map(|droplet| (droplet.id, droplet.name)).collect();
-        Ok(CloudHistory { account: account.ok().and_then(|account| account.id), droplets, actions, log, releases })
     };
-    let result = timeout(CLOUD_TIMEOUT, read).await.unwrap_or_else(|_| {
-        Err(Failure::new(Exit::Failed, format!("no response within {}", format_duration(CLOUD_TIMEOUT))))
-    });
-    result.unwrap_or_else(|failure: Failure| {
-        console.warn(&format!("showing only the journal: {}", failure.message.unwrap_or_default()));
-        CloudHistory::default()
+    let (droplets, account, actions, tags) = future::join4(
+        in_time(client.droplets(&spec.tag)),
+        in_time(client.account()),
+        in_time(actions),
+        in_time(client.tags()),
+    )
+    .await;
+    let tags = if droplets.is_err() { tags? } else { or_nothing(tags, "no scalings of other machines", console) };
+    let mut releases = Ok(Vec::new());
+    if tags.iter().any(|tag| ReleaseRecord::parse(&spec.clone_prefix, &tag.name).is_some()) {
+        let mut observer = Observer::new(client, Arc::clone(spec), MetricSelection::default());
+        releases = in_time(Box::pin(observer.read())).await.map(|observation| PastRelease::all(&observation));
+    }
+    Ok(CloudHistory {
+        account: account.ok().and_then(|account| account.id),
+        droplets: or_nothing(droplets, "no current droplets", console)
+            .into_iter()
+            .map(|droplet| (droplet.id, droplet.name))
+            .collect(),
+        actions: or_nothing(actions, "no actions on droplets", console),
+        log: LogEntry::parse_all(&spec.clone_prefix, tags.iter().map(|tag| tag.name.as_str())),
+        releases: or_nothing(releases, "no releases", console),
     })
+}
+
+async fn in_time<T>(read: impl Future<Output = Result<T, CloudError>>) -> Result<T, Failure> {
+    let late = |_| Failure::new(Exit::Failed, format!("no response within {}", format_duration(CLOUD_TIMEOUT)));
+    Ok(timeout(CLOUD_TIMEOUT, read).await.map_err(late)??)
+}
+
+/// A part that cannot be read is left out with a warning.
+fn or_nothing<T: Default>(part: Result<T, Failure>, shown: &str, console: Console) -> T {
+    part.map_err(|failure| console.warn(&format!("showing {shown}: {}", failure.message.unwrap_or_default())))
+        .unwrap_or_default()
 }
 
 /// Merges records and the actions on the cluster's droplets, oldest first.

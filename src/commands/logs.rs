@@ -5,10 +5,11 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures::stream::{self, Stream, StreamExt};
+use jiff::Timestamp;
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::find::DropletChoice;
+use super::find::{DropletChoice, find_start};
 use crate::cli::{LogsArgs, OutputFormat};
 use crate::cloud::Cloud;
 use crate::cluster::{Droplet, DropletId, LogSource, Observation, Outliers};
@@ -39,7 +40,7 @@ pub async fn run(args: &LogsArgs, session: &Session, console: Console) -> Result
     if args.command.is_some() {
         choice = choice.without_guests(&observation, console);
     }
-    let query = query(args, session, &observation);
+    let query = query(args, session, find_start(args.since, observation.at, &session.policy().schedule, console)?);
     if args.on.is_empty() && observation.last_scaled_at().is_some_and(|at| at > query.since) {
         console.note(&format!("The cluster was scaled in this period. {REMOVED}"));
     }
@@ -66,7 +67,7 @@ pub async fn run(args: &LogsArgs, session: &Session, console: Console) -> Result
     }
 }
 
-fn query(args: &LogsArgs, session: &Session, observation: &Observation) -> LogQuery {
+fn query(args: &LogsArgs, session: &Session, since: Timestamp) -> LogQuery {
     let source = match &args.command {
         Some(command) => LogSource::Command(command.clone()),
         None if !args.file.is_empty() => LogSource::Files(args.file.clone()),
@@ -75,7 +76,6 @@ fn query(args: &LogsArgs, session: &Session, observation: &Observation) -> LogQu
     };
     let (end, max_past_lines) =
         if args.follow { (LogEnd::Never, MAX_PAST_LINES_WHEN_FOLLOWING) } else { (LogEnd::Now, MAX_PAST_LINES) };
-    let since = observation.at.checked_sub(args.since).unwrap_or_default();
     LogQuery { source, since, end, grep: args.grep.as_deref().unwrap_or_default().to_lowercase(), max_past_lines }
 }
 

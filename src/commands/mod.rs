@@ -24,6 +24,7 @@ mod scale;
 mod simulate;
 mod ssh;
 mod status;
+mod stdin;
 mod text;
 mod unlock;
 

@@ -3,9 +3,10 @@
 use serde_json::json;
 
 use super::text;
-use crate::cli::PauseArgs;
+use crate::cli::{LONGEST_PAUSE, PauseArgs};
 use crate::cloud::{ApiRequest, Cloud};
-use crate::cluster::{DropletId, Observation, Pause, format_duration};
+use crate::cluster::{DropletId, Observation, Pause, elapsed, format_duration};
+use crate::config::Moment;
 use crate::policy::Refusal;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
@@ -17,8 +18,13 @@ use crate::scaling::delete_tags;
 pub async fn pause(args: &PauseArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let observation = session.observer().read().await?;
     let base = observation.require_base(session.spec()).map_err(Refusal::from)?.droplet.id;
-    let until = session.client.clock().now().checked_add(args.time);
-    let pause = Pause { until: until.map_err(|error| Failure::new(Exit::Usage, error.to_string()))? };
+    let (now, schedule) = (session.client.clock().now(), &session.policy().schedule);
+    let until = args
+        .time
+        .resolve(now, &schedule.time_zone)
+        .filter(|until| *until > now && elapsed(now, *until) <= LONGEST_PAUSE);
+    let pause =
+        Pause { until: until.ok_or_else(|| Failure::new(Exit::Usage, "the pause must end within the next 30 days"))? };
     let tag = pause.tag(&session.spec().clone_prefix);
     let previous: Vec<String> = tags(&observation, session).into_iter().filter(|other| *other != tag).collect();
     if show_dry_run(session, console, &previous, Some((&tag, base)))? {
@@ -26,9 +32,13 @@ pub async fn pause(args: &PauseArgs, session: &Session, console: Console) -> Res
     }
     session.client.add_tag(&tag, base).await?;
     delete_tags(&*session.client, &previous).await?;
-    let (name, time) = (&session.spec().name, format_duration(args.time));
+    let name = &session.spec().name;
+    let time = match args.time {
+        Moment::After(time) => format!("for {}", format_duration(time)),
+        _ => format!("until {}", schedule.format(pause.until)),
+    };
     let resume = session.command_flags.command("resume");
-    let mut message = format!("Autoscaling of {name} is paused for {time} on every machine. `{resume}` ends the pause");
+    let mut message = format!("Autoscaling of {name} is paused {time} on every machine. `{resume}` ends the pause");
     if observation.lock().is_some() {
         message += ". The operation that is running now will finish";
     }

@@ -1,7 +1,6 @@
 //! `run --rolling`: runs a command on one batch of droplets after another, while they get no requests.
 
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use super::scale::{CONFIRMED, Operator, exit_code, outcome};
 use crate::cluster::{Droplet, DropletId};
@@ -10,7 +9,7 @@ use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
 use crate::scaling::{Change, Operation, RollingTask, has_unfinished};
-use crate::ssh::{RemoteResult, SshError};
+use crate::ssh::{RemoteCommand, RemoteResult, SshError};
 
 type Results = Arc<Mutex<std::collections::BTreeMap<DropletId, RemoteResult>>>;
 
@@ -27,18 +26,18 @@ impl<'a> RollingCommand<'a> {
     pub fn new(
         droplets: &[&Droplet],
         batch: usize,
-        (command, limit): (&str, Duration),
+        command: &RemoteCommand,
         session: &'a Session,
         console: Console,
     ) -> Self {
         let results = Results::default();
-        let shared = (session.config.ssh.clone(), command.to_owned(), Arc::clone(&results));
+        let shared = (session.config.ssh.clone(), command.clone(), Arc::clone(&results));
         let run = move |droplet: Droplet| {
             let (ssh, command, results) = shared.clone();
             futures::FutureExt::boxed(async move {
                 let store = |result| results.lock().unwrap_or_else(PoisonError::into_inner).insert(droplet.id, result);
                 store(SshError::Interrupted.into());
-                let result = ssh.run(&droplet, &command, limit).await;
+                let result = ssh.run_until(&droplet, &command, std::future::pending()).await;
                 let is_success = result.exit == Ok(0);
                 store(result);
                 is_success

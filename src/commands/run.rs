@@ -3,14 +3,17 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::find::DropletChoice;
 use super::rolling::RollingCommand;
+use super::stdin::{check_unused_input, read_input};
 use crate::cli::RunArgs;
 use crate::cluster::{Droplet, plural, short_list};
 use crate::policy::Refusal;
@@ -18,7 +21,7 @@ use crate::program::console::{Console, Ink, Style};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
 use crate::program::signals::Signals;
-use crate::ssh::{RemoteResult, Ssh, SshError};
+use crate::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_shell};
 use crate::text::escape;
 
 /// Commands that run at once. Each needs a few of the 256 files that macOS lets a process open.
@@ -41,11 +44,11 @@ pub async fn run(args: &RunArgs, session: &Session, console: Console) -> Result<
         observation.members.iter().filter(|m| choice.contains(m)).map(|m| &m.droplet).collect();
     let command = match &args.command[..] {
         [line] => line.clone(),
-        words => shell_words::join(words),
+        words => join_for_any_shell(words),
     };
-    let rolling = args
-        .rolling
-        .then(|| RollingCommand::new(&droplets, args.batch.get(), (&command, args.timeout), session, console));
+    let input = if args.stdin { read_input()? } else { check_unused_input(console).map(|()| Vec::new())? };
+    let remote = RemoteCommand { line: command.clone(), input: input.into(), limit: args.timeout };
+    let rolling = args.rolling.then(|| RollingCommand::new(&droplets, args.batch.get(), &remote, session, console));
     if let Some(rolling) = &rolling {
         rolling.check().await?;
     }
@@ -58,7 +61,7 @@ pub async fn run(args: &RunArgs, session: &Session, console: Console) -> Result<
     }
     let (results, failure) = match rolling {
         Some(rolling) => roll(&rolling, &droplets, args.timeout, session, console).await?,
-        None => (run_on_all(&session.config.ssh, &droplets, &command, args.timeout, console).await?, None),
+        None => (run_on_all(&session.config.ssh, &droplets, &remote, console).await?, None),
     };
     let success = failure.is_none() && results.iter().all(|(_, result)| result.exit == Ok(0));
     let skipped: Vec<&Droplet> =
@@ -90,7 +93,8 @@ async fn roll<'a>(
     session: &Session,
     console: Console,
 ) -> Result<(Vec<(&'a Droplet, RemoteResult)>, Option<String>), Failure> {
-    let mut unreachable = run_on_all(&session.config.ssh, droplets, "true", limit, console).await?;
+    let login = RemoteCommand { line: "true".to_owned(), input: Arc::default(), limit };
+    let mut unreachable = run_on_all(&session.config.ssh, droplets, &login, console).await?;
     unreachable.retain(|(_, result)| result.exit != Ok(0));
     if !unreachable.is_empty() {
         let list = describe(&unreachable, console.style);
@@ -111,18 +115,18 @@ async fn roll<'a>(
 async fn run_on_all<'a>(
     ssh: &Ssh,
     droplets: &[&'a Droplet],
-    command: &str,
-    limit: Duration,
+    command: &RemoteCommand,
     console: Console,
 ) -> Result<Vec<(&'a Droplet, RemoteResult)>, Failure> {
     let mut signals = Signals::listen()?;
-    let commands = droplets.iter().map(|droplet| async move { (droplet.id, ssh.run(droplet, command, limit).await) });
+    let stop = signals.receive().shared();
+    let commands =
+        droplets.iter().map(|droplet| ssh.run_until(droplet, command, stop.clone()).map(|result| (droplet.id, result)));
     let mut running = stream::iter(commands).buffer_unordered(PARALLEL_COMMANDS);
     let mut results = BTreeMap::new();
     while results.len() < droplets.len() {
         tokio::select! {
             biased;
-            () = signals.receive() => break,
             result = running.next() => results.extend(result),
             () = sleep(PROGRESS_INTERVAL) => {
                 let pending: Vec<_> = droplets.iter().filter(|droplet| !results.contains_key(&droplet.id)).collect();

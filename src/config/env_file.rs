@@ -35,7 +35,8 @@ pub fn unquote(value: &str) -> &str {
 
 fn parse_value(value: &str, variables: &BTreeMap<String, String>) -> Result<String, String> {
     let Some((open, close)) = QUOTES.into_iter().find(|(open, _)| value.starts_with(*open)) else {
-        let value = if value.starts_with('#') { "" } else { value.split(" #").next().unwrap_or_default() };
+        let is_comment = |before: &&str| before.is_empty() || before.ends_with(char::is_whitespace);
+        let value = value.match_indices('#').map(|(at, _)| &value[..at]).find(is_comment).unwrap_or(value);
         return expand(value.trim(), variables);
     };
     let quoted = value.strip_prefix(open).and_then(|rest| rest.split_once(close));

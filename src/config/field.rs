@@ -229,11 +229,11 @@ pub fn parse_program(value: &Value) -> Option<Vec<String>> {
 pub fn tables<T: 'static>(
     name: &'static str,
     expects: &str,
-    parse: fn(&mut Value) -> Result<T, String>,
+    parse: impl Fn(&mut Value) -> Result<T, String> + 'static,
 ) -> Field<Vec<T>> {
     Field::new(name, expects, move |value| {
         let items = value.as_array_mut().ok_or_else(String::new)?;
-        items.iter_mut().map(parse).collect()
+        items.iter_mut().map(&parse).collect()
     })
 }
 

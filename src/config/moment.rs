@@ -2,27 +2,38 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
-use jiff::civil::DateTime;
+use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
+use jiff::{Timestamp, ToSpan, ZonedDateTime};
 
 use super::parse_duration;
+use crate::zone::split_zone;
 
-/// A time in the future.
+/// A time as a person has written it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Moment {
-    /// When this has passed.
+    /// When this has passed. Where the past is meant, this long ago.
     After(Duration),
     /// At this date and time in the configured time zone.
     At(DateTime),
+    /// At a time that names its zone.
+    Exact(Timestamp),
+    /// At the next or the last such time in the configured time zone.
+    TimeOfDay(Time),
 }
 
 impl Moment {
-    /// Parses a date with or without a time, or a duration such as `12h`.
+    /// Parses a date with or without a time and a zone, a time of day, or a duration such as `12h`.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let date = parse_date_time(text).map(Self::At);
-        let examples = || format!("{text:?} is not a time. Examples: \"2026-11-28 06:00\", 12h, 2d");
-        date.or_else(|| parse_duration(text).ok().map(Self::After)).ok_or_else(examples)
+        let text = text.trim();
+        let duration = || parse_duration(text.trim_start_matches("in ")).ok().map(Self::After);
+        let examples = || format!("{text:?} is not a time. Examples: \"2026-11-28 06:00\", 18:00, 12h, 2d");
+        parse_date(text).or_else(|| parse_time_of_day(text).map(Self::TimeOfDay)).or_else(duration).ok_or_else(examples)
+    }
+
+    /// Like [`Self::parse`], and also `1 hour ago`.
+    pub(crate) fn parse_past(text: &str) -> Result<Self, String> {
+        text.trim().strip_suffix(" ago").map_or_else(|| Self::parse(text), |time| parse_duration(time).map(Self::After))
     }
 
     /// Returns the time, unless it is out of range.
@@ -30,20 +41,82 @@ impl Moment {
     pub fn resolve(self, now: Timestamp, time_zone: &TimeZone) -> Option<Timestamp> {
         match self {
             Self::After(duration) => now.checked_add(duration).ok(),
-            Self::At(time) => Some(time.to_zoned_datetime(time_zone.clone()).ok()?.timestamp()),
+            Self::At(time) => time_zone.to_timestamp(time).ok(),
+            Self::Exact(at) => Some(at),
+            Self::TimeOfDay(time) => days_around(now, time, time_zone).find(|at| *at > now),
         }
+    }
+
+    /// Returns the start of a period that ends now, or why it is none.
+    pub(crate) fn resolve_past(self, now: Timestamp, time_zone: &TimeZone) -> Result<Timestamp, &'static str> {
+        let start = match self {
+            Self::After(duration) => Some(now.checked_sub(duration).unwrap_or_default()),
+            Self::TimeOfDay(time) => days_around(now, time, time_zone).rfind(|at| *at <= now),
+            Self::At(_) | Self::Exact(_) => self.resolve(now, time_zone),
+        };
+        start
+            .filter(|start| *start <= now)
+            .ok_or("--since is in the future. Without a time zone, the setting time_zone applies")
     }
 }
 
+/// Returns a time of yesterday, today and tomorrow.
+fn days_around(now: Timestamp, time: Time, zone: &TimeZone) -> impl DoubleEndedIterator<Item = Timestamp> {
+    let today = zone.to_datetime(now).date().to_datetime(time);
+    (-1..=1).filter_map(move |days: i32| zone.to_timestamp(today.checked_add(days.days()).ok()?).ok())
+}
+
 /// Parses a date with or without a time. Without a time, it is the start of the day.
-pub fn parse_date_time(text: &str) -> Option<DateTime> {
-    // A duration such as `20261128` is also a short notation for a date.
-    text.contains('-').then(|| text.trim().parse().ok())?
+fn parse_date(text: &str) -> Option<Moment> {
+    if let Ok(zoned) = text.parse::<ZonedDateTime>() {
+        return Some(Moment::Exact(zoned.timestamp()));
+    }
+    // Our own messages start with the weekday.
+    let text = text
+        .split_once(' ')
+        .filter(|_| text.get(..14).is_some_and(|day| Date::strptime("%a %F", day).is_ok()))
+        .map_or(text, |(_, rest)| rest);
+    let (date, rest) = text.split_once([' ', 'T', 't']).unwrap_or((text, "00:00"));
+    let (time, zone) = rest.split_at(rest.bytes().take_while(|c| c.is_ascii_digit() || b":.,".contains(c)).count());
+    let date = Date::strptime("%Y-%m-%d", date).ok().filter(|date| date.year() >= 1000)?;
+    let at = date.to_datetime(parse_time_of_day(time).or_else(|| time.parse().ok())?);
+    let (zones, rest) = split_zone(zone);
+    match (&zones[..], rest) {
+        ([], "") => Some(Moment::At(at)),
+        ([zone], "") => zone.to_timestamp(at).ok().map(Moment::Exact),
+        _ => None,
+    }
+}
+
+/// Parses `6:00` or `18:00:30`.
+pub(super) fn parse_time_of_day(text: &str) -> Option<Time> {
+    ["%H:%M", "%H:%M:%S"].into_iter().find_map(|format| Time::strptime(format, text).ok())
+}
+
+/// Parses a date, and returns it as clocks in this zone show it.
+pub(super) fn parse_date_time(text: &str, zone: &TimeZone) -> Option<DateTime> {
+    match parse_date(text.trim())? {
+        Moment::At(at) => Some(at),
+        exact => Some(zone.to_datetime(exact.resolve(Timestamp::UNIX_EPOCH, zone)?)),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn any_printed_time_is_read_again() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        for _ in 0..1000 {
+            let at = Timestamp::from_millisecond(rng.i64(0..4_000_000_000_000)).unwrap();
+            let text =
+                at.display_with_offset(jiff::tz::Offset::from_seconds(rng.i32(-48..56) * 900).unwrap()).to_string();
+            assert_eq!(Moment::parse(&text), Ok(Moment::Exact(at)), "{text}");
+            let (start, end) = text.split_at(rng.usize(..text.len()));
+            assert!(Moment::parse(&format!("{start}é{end}")).is_err());
+        }
+    }
 
     #[test]
     fn times_are_read_as_people_write_them() {
@@ -53,13 +126,32 @@ mod tests {
             ("2026-11-28 06:00", "2026-11-28T05:00:00Z"),
             ("2026-11-28T06:00:30", "2026-11-28T05:00:30Z"),
             ("2026-11-28", "2026-11-27T23:00:00Z"),
+            ("2026-11-28 6:00", "2026-11-28T05:00:00Z"),
+            ("2026-11-28T06:00:00-08:00", "2026-11-28T14:00:00Z"),
+            ("2026-11-28T06:00:00.5Z", "2026-11-28T06:00:00.5Z"),
+            ("Sat 2026-11-28 06:00 EST", "2026-11-28T11:00:00Z"),
+            ("18:00:00", "2026-11-26T17:00:00Z"),
+            ("6:00", "2026-11-27T05:00:00Z"),
             ("12h", "2026-11-27T00:00:00Z"),
             (" 2 days ", "2026-11-28T12:00:00Z"),
         ] {
             let moment = Moment::parse(text).unwrap();
             assert_eq!(moment.resolve(now, &berlin).unwrap().to_string(), expected, "{text}");
         }
-        for invalid in ["", "tomorrow", "2026-13-28", "2026-11-28 25:00", "-2h"] {
+        for (text, expected) in [("1 hour ago", "2026-11-26T11:00:00Z"), ("18:00", "2026-11-25T17:00:00Z")] {
+            assert_eq!(Moment::parse_past(text).unwrap().resolve_past(now, &berlin).unwrap().to_string(), expected);
+        }
+        assert_eq!(parse_date_time("2026-11-28T06:00-08:00", &berlin).unwrap().to_string(), "2026-11-28T15:00:00");
+        for invalid in [
+            "",
+            "2026-11-28 06:00 IST",
+            "2026-11-28 6:00 pm",
+            "1 hour ago",
+            "tomorrow",
+            "2026-13-28",
+            "2026-11-28 25:00",
+            "-2h",
+        ] {
             assert!(Moment::parse(invalid).is_err(), "{invalid}");
         }
     }

@@ -155,18 +155,19 @@ fn read_schedule(input: &mut Input<'_>) -> Schedule {
         .map(|(key, value): (&str, Value)| (key.to_owned(), value))
         .into_iter()
         .collect();
-    let entries = input.read(
-        &CLUSTER,
-        schedule("schedule").default(Vec::<Value>::new()).example(vec![Value::Table(example)]),
-        "Other values for `min` and `max` at certain times. An entry is valid until the next one starts. Without days, it \
-         starts every day. An entry for a date takes precedence, such as `{ at = \"2026-11-27\", until = \"2026-11-28 06:00\", max = 20 }`.",
-    );
     let time_zone = input.read(
         &CLUSTER,
         time_zone("time_zone").default("UTC"),
-        "The time zone of the schedule, such as Europe/Berlin.",
+        "The time zone of the schedule and of times on the command line, such as Europe/Berlin.",
     );
-    Schedule { time_zone: time_zone.unwrap_or(TimeZone::UTC), entries }
+    let time_zone = time_zone.unwrap_or(TimeZone::UTC);
+    let entries = input.read(
+        &CLUSTER,
+        schedule("schedule", time_zone.clone()).default(Vec::<Value>::new()).example(vec![Value::Table(example)]),
+        "Other values for `min` and `max` at certain times. An entry is valid until the next one starts. Without days, it \
+         starts every day. An entry for a date takes precedence, such as `{ at = \"2026-11-27\", until = \"2026-11-28 06:00\", max = 20 }`.",
+    );
+    Schedule { time_zone, entries }
 }
 
 fn read_targets(input: &mut Input<'_>) -> Thresholds {

@@ -1,11 +1,11 @@
 //! The setting `schedule`: limits for certain days and times.
 
-use jiff::civil::{DateTime, Time, Weekday};
+use jiff::civil::{DateTime, Weekday};
 use jiff::tz::{self, TimeZone};
 use toml::Value;
 
 use super::field::{Field, parsed, tables};
-use super::moment::parse_date_time;
+use super::moment::{parse_date_time, parse_time_of_day};
 use crate::policy::{ScheduleEntry, SchedulePeriod};
 use crate::suggest::did_you_mean;
 
@@ -37,12 +37,14 @@ pub fn time_zone(name: &'static str) -> Field<Option<TimeZone>> {
 }
 
 /// The field for the entries.
-pub fn schedule(name: &'static str) -> Field<Vec<ScheduleEntry>> {
-    tables(name, "a list of entries such as { at = \"Mon-Fri 08:00\", min = 4 }", parse_entry)
+pub fn schedule(name: &'static str, zone: TimeZone) -> Field<Vec<ScheduleEntry>> {
+    tables(name, "a list of entries such as { at = \"Mon-Fri 08:00\", min = 4 }", move |value| {
+        parse_entry(value, &zone)
+    })
 }
 
 /// Parses an entry, and replaces it by the text that `info` shows.
-fn parse_entry(value: &mut Value) -> Result<ScheduleEntry, String> {
+fn parse_entry(value: &mut Value, zone: &TimeZone) -> Result<ScheduleEntry, String> {
     let table = value.as_table().ok_or_else(String::new)?;
     if let Some(key) = table.keys().find(|key| !KEYS.contains(&key.as_str())) {
         return Err(format!(". Unknown key {key:?}{}", did_you_mean(key, KEYS)));
@@ -50,8 +52,8 @@ fn parse_entry(value: &mut Value) -> Result<ScheduleEntry, String> {
     // TOML has dates of its own, without quotes.
     let text = |key| table.get(key).map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
     let at = text("at").ok_or(". `at` is missing, such as \"Mon-Fri 08:00\"")?;
-    let period = match (parse_date_time(&at), text("until")) {
-        (Some(from), until) => parse_dates(from, until)?,
+    let period = match (parse_date_time(&at, zone), text("until")) {
+        (Some(from), until) => parse_dates(from, until, zone)?,
         (None, Some(_)) => {
             return Err(format!(". With `until`, `at` must be a date such as \"2026-11-27 08:00\", not {at:?}"));
         }
@@ -73,10 +75,10 @@ fn parse_entry(value: &mut Value) -> Result<ScheduleEntry, String> {
     Ok(ScheduleEntry { period, min, max })
 }
 
-fn parse_dates(from: DateTime, until: Option<String>) -> Result<SchedulePeriod, String> {
+fn parse_dates(from: DateTime, until: Option<String>, zone: &TimeZone) -> Result<SchedulePeriod, String> {
     const EXAMPLE: &str = "a date such as \"2026-11-28 06:00\"";
     let until = until.ok_or_else(|| format!(". An entry for a date needs `until`, {EXAMPLE}"))?;
-    match parse_date_time(&until) {
+    match parse_date_time(&until, zone) {
         Some(until) if until > from => Ok(SchedulePeriod::Dates { from, until }),
         Some(_) => Err(format!(". `until` must be later than {from}")),
         None => Err(format!(". {until:?} is not {EXAMPLE}")),
@@ -85,7 +87,7 @@ fn parse_dates(from: DateTime, until: Option<String>) -> Result<SchedulePeriod, 
 
 fn parse_weekly(at: &str) -> Result<SchedulePeriod, String> {
     let (days, time) = at.trim().rsplit_once(' ').unwrap_or(("Mon-Sun", at.trim()));
-    let time = Time::strptime("%H:%M", time).map_err(|_| format!(". {time:?} is not a time from 00:00 to 23:59"))?;
+    let time = parse_time_of_day(time).ok_or_else(|| format!(". {time:?} is not a time from 00:00 to 23:59"))?;
     let days = days.split(',').map(parse_days).collect::<Result<Vec<_>, _>>()?.concat();
     Ok(SchedulePeriod::Weekly { days, time })
 }

@@ -5,6 +5,7 @@
 //! turn into a [`Diagnosis`] in one place.
 
 mod clock;
+mod clones;
 mod facts;
 mod findings;
 mod limits;
@@ -24,6 +25,7 @@ use serde::Serialize;
 use crate::cluster::DropletId;
 use crate::scaling::Level;
 
+pub(crate) use clones::clone_differences;
 pub use facts::{Facts, Program};
 pub use token::{MissingScopes, SCOPES};
 
@@ -110,6 +112,7 @@ pub fn diagnose(facts: &Facts<'_>) -> Vec<Diagnosis> {
     found.extend(load_balancer::check(facts));
     found.extend(sizes::check(facts));
     found.extend(ssh_keys::check(facts));
+    found.extend(clones::check(facts));
     found.extend(limits::check(facts));
     found.extend(targets::check(facts));
     found.sort_by_key(|diagnosis| Reverse(diagnosis.level));

@@ -19,7 +19,7 @@ fn explain_missing(facts: &Facts<'_>) -> Diagnosis {
         Level::Info,
         Topic::Configuration,
         "new droplets are created without SSH keys".to_owned(),
-        "For each of them, DigitalOcean sets a root password and emails it to the account's owner.",
+        "DigitalOcean emails an expired root password for each of them, and `run` and `logs` can fail there.",
         choose_key(facts),
     )
 }

@@ -1,6 +1,7 @@
 //! Turns the output of the script into lines.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,11 +11,12 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::script::JOURNAL_DENIED;
-use super::time::{split_time, split_zone};
+use super::script::{JOURNAL_DENIED, MARK};
+use super::time::split_time;
 use super::{LogLine, LogNotice, LogOrigin, Severity};
 use crate::cluster::{LogSource, elapsed};
 use crate::text::escape;
+use crate::zone::split_offset;
 
 /// Longer lines are cut off.
 const MAX_LINE_CHARS: usize = 4000;
@@ -24,6 +26,10 @@ const CONTINUATION: Duration = Duration::from_secs(1);
 
 /// A time stamp that is further in the future is not the time of its line.
 const MAX_AHEAD: Duration = Duration::from_secs(60);
+
+/// Time zones differ by multiples of this. A program writes a line within the delay.
+const ZONE_STEP_S: i64 = 1800;
+const WRITE_DELAY_S: i64 = 300;
 
 /// `tail` writes this before the name of a file.
 pub const FILE_HEADING: &str = "==> ";
@@ -36,7 +42,12 @@ pub struct LineParser {
     pub connected_at: Timestamp,
     started: Instant,
     zone: Offset,
+    /// The path of the file that `tail` is printing.
     file: String,
+    /// The files whose programs use another time zone than the droplet.
+    zones: BTreeMap<String, Offset>,
+    /// While the end of a file is sampled, its last line with a time.
+    sample: Option<String>,
     /// The last time stamp, and when it arrived.
     previous: Option<(Timestamp, Instant)>,
 }
@@ -58,13 +69,32 @@ impl LineParser {
     /// Starts with the first line of the script: seconds, time zone and nanoseconds.
     pub fn new(source: LogSource, origin: Arc<LogOrigin>, first_line: &str) -> Option<Self> {
         let (second, rest) = first_line.split_once(' ')?;
-        let (zone, nanosecond) = split_zone(rest)?;
+        let (zone, nanosecond) = split_offset(rest)?;
         let connected_at = Timestamp::new(second.parse().ok()?, nanosecond.trim().parse().unwrap_or(0)).ok()?;
-        Some(Self { source, origin, connected_at, started: Instant::now(), zone, file: String::new(), previous: None })
+        Some(Self {
+            source,
+            origin,
+            connected_at,
+            started: Instant::now(),
+            zone,
+            file: String::new(),
+            zones: BTreeMap::new(),
+            sample: None,
+            previous: None,
+        })
     }
 
     /// Returns the lines in one line of output: a message in the journal can have several.
     pub fn parse(&mut self, text: &str) -> Result<Vec<LogLine>, LogNotice> {
+        if let Some((word, value)) = text.strip_prefix(MARK).and_then(|rest| rest.split_once(' ')) {
+            return self.parse_mark(word, value);
+        }
+        if let Some(sample) = &mut self.sample {
+            if split_time(text, self.connected_at, self.zone).is_some() {
+                text.clone_into(sample);
+            }
+            return Ok(Vec::new());
+        }
         let heading = text.strip_prefix(FILE_HEADING).and_then(|rest| rest.strip_suffix(" <=="));
         match (&self.source, heading) {
             _ if text.is_empty() => Ok(Vec::new()),
@@ -72,11 +102,40 @@ impl LineParser {
             (LogSource::Journal(_), _) => self.parse_journal(text).ok_or_else(|| LogNotice::Message(printable(text))),
             (LogSource::Files(_), _) if text.starts_with("tail: ") => Err(LogNotice::Message(printable(text))),
             (LogSource::Files(_), Some(path)) => {
-                (self.file, self.previous) = (path.rsplit('/').next().unwrap_or(path).to_owned(), None);
+                (self.file, self.previous) = (path.to_owned(), None);
                 Ok(Vec::new())
             }
-            _ => Ok(vec![self.parse_text(text)]),
+            _ => Ok(vec![self.parse_text(None, text)]),
         }
+    }
+
+    fn parse_mark(&mut self, word: &str, value: &str) -> Result<Vec<LogLine>, LogNotice> {
+        let message = |text: String| Err(LogNotice::Message(printable(&text)));
+        match (word, value.split_once(' '), value.split_once('\t')) {
+            ("exit", ..) => return Err(LogNotice::Exited(value.parse().unwrap_or(1))),
+            ("compressed", ..) => return message(format!("skipping {value}, which is compressed")),
+            ("line", _, Some((path, text))) if !text.is_empty() => return Ok(vec![self.parse_text(Some(path), text)]),
+            ("sample", ..) if self.file.is_empty() && matches!(self.source, LogSource::Files(_)) => {
+                self.sample = Some(String::new());
+            }
+            ("changed", Some((second, path)), _) => {
+                if let Some(zone) = self.sample.take().and_then(|line| self.other_zone(&line, second.parse().ok()?)) {
+                    self.zones.insert(path.to_owned(), zone);
+                    return message(format!("reading the times in {path} as UTC{zone}, which fits its last change"));
+                }
+            }
+            _ => {}
+        }
+        Ok(Vec::new())
+    }
+
+    /// Returns the zone in which the last line of a file has the time of its last change, unless it is that of the droplet.
+    fn other_zone(&self, line: &str, changed_s: i64) -> Option<Offset> {
+        let ahead_s = |zone| split_time(line, self.connected_at, zone)?.0.as_second().checked_sub(changed_s);
+        let shift_s =
+            ahead_s(self.zone)?.checked_add(WRITE_DELAY_S)?.div_euclid(ZONE_STEP_S).checked_mul(ZONE_STEP_S)?;
+        let zone = Offset::from_seconds(self.zone.seconds().checked_add(shift_s.try_into().ok()?)?).ok()?;
+        (shift_s != 0 && zone.seconds().abs() <= 14 * 3600 && ahead_s(zone)?.abs() <= WRITE_DELAY_S).then_some(zone)
     }
 
     fn parse_journal(&self, text: &str) -> Option<Vec<LogLine>> {
@@ -88,14 +147,16 @@ impl LineParser {
         Some(message.lines().map(|text| self.line(at, &program, severity, text)).collect())
     }
 
-    fn parse_text(&mut self, text: &str) -> LogLine {
+    fn parse_text(&mut self, path: Option<&str>, text: &str) -> LogLine {
+        let (path, severity) = (path.unwrap_or(&self.file), Severity::of_text(text));
+        let zone = self.zones.get(path).copied().unwrap_or(self.zone);
         let arrival = Instant::now();
         let now = self.connected_at.checked_add(arrival - self.started).unwrap_or(self.connected_at);
-        let stamped = split_time(text, now, self.zone).filter(|(at, _)| elapsed(now, *at) <= MAX_AHEAD);
+        let stamped = split_time(text, now, zone).filter(|(at, _)| elapsed(now, *at) <= MAX_AHEAD);
         let continued = self.previous.filter(|(_, before)| arrival - *before < CONTINUATION);
         self.previous = stamped.map(|(at, _)| (at, arrival)).or(continued);
         let text = stamped.map_or(text, |(_, text)| text);
-        self.line(self.previous.map_or(now, |(at, _)| at), &self.file, Severity::of_text(text), text)
+        self.line(self.previous.map_or(now, |(at, _)| at), path.rsplit('/').next().unwrap_or(path), severity, text)
     }
 
     fn line(&self, at: Timestamp, source: &str, severity: Severity, text: &str) -> LogLine {

@@ -26,6 +26,10 @@ impl LogReader for Ssh {
 }
 
 async fn read_with_retries(ssh: Ssh, droplet: Droplet, mut query: LogQuery, sink: LogSink) {
+    if droplet.tags.iter().any(|tag| tag.starts_with("dropscale:clone:")) {
+        // Earlier lines came with its snapshot.
+        query.since = query.since.max(droplet.created_at);
+    }
     let mut delay = Duration::ZERO;
     loop {
         let started = Instant::now();

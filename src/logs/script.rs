@@ -4,9 +4,15 @@ use shell_words::{join, quote};
 
 use super::{LogEnd, LogQuery};
 use crate::cluster::LogSource;
+use crate::ssh::join_for_any_shell;
 
 /// The line that says that the system's journal is not readable. `journalctl` succeeds anyway.
 pub const JOURNAL_DENIED: &str = "dropscale-journal-denied";
+
+/// Starts a line of the script itself: a word and its value.
+pub const MARK: &str = "dropscale-says ";
+
+const COMPRESSED: &str = "*.gz|*.bz2|*.xz|*.zst|*.lz4|*.zip";
 
 /// The most lines of a droplet that are searched for a text or a moment.
 const MAX_SEARCHED_LINES: usize = 100_000;
@@ -20,14 +26,10 @@ pub fn command(query: &LogQuery) -> String {
     let lines = past_lines_to_read(query) + 1;
     let body = match &query.source {
         LogSource::Journal(units) => journal(units, query, lines),
-        LogSource::Files(files) => {
-            let follow = if query.end == LogEnd::Never { " -F" } else { "" };
-            let files: Vec<String> = files.iter().map(|file| quote_pattern(file)).collect();
-            format!("tail -v -n {lines}{follow} -- {}", files.join(" "))
-        }
+        LogSource::Files(paths) => files(paths, query, lines),
         LogSource::Command(command) => format!("DROPSCALE_SINCE={} sh -c {}", query.since.as_second(), quote(command)),
     };
-    format!("exec sh -c {}", quote(&format!("{END_WITH_INPUT} date '+%s %z %N'; {body}")))
+    format!("exec {}", join_for_any_shell(&["sh", "-c", &format!("{END_WITH_INPUT} date '+%s %z %N'; {body}")]))
 }
 
 /// Returns how many of the last lines the droplet sends.
@@ -37,6 +39,32 @@ pub fn past_lines_to_read(query: &LogQuery) -> usize {
         _ if query.grep.is_empty() => query.max_past_lines,
         _ => MAX_SEARCHED_LINES,
     }
+}
+
+/// First prints the end of each file and when it was changed, which together show the time zone of its program.
+fn files(paths: &[String], query: &LogQuery, lines: usize) -> String {
+    let patterns = paths.iter().map(|path| quote_pattern(path)).collect::<Vec<_>>().join(" ");
+    let start = format!(
+        r#"for f in {patterns}; do
+             case $f in {COMPRESSED}) printf '{MARK}compressed %s\n' "$f"; continue;; esac;
+             set -- "$@" "$f";
+             [ -f "$f" ] && [ -r "$f" ] || continue;
+             echo {MARK}sample starts; tail -n 100 -- "$f"; printf '\n{MARK}changed %s %s\n' "$(date -r "$f" +%s)" "$f";
+           done;
+           [ $# -gt 0 ] || exit 1;
+           tail -v -n {lines}"#
+    );
+    // A new file whose name starts with a known one is its rotated copy.
+    let follow = format!(
+        r#"-F -- "$@" & main=$!;
+           while sleep 1 && kill -0 $main 2>/dev/null; do for f in {patterns}; do
+             for known do case $f in "$known"*|{COMPRESSED}) continue 2;; esac; done;
+             set -- "$f" "$@";
+             tail -n {lines} -F -- "$f" | while IFS= read -r line; do printf '{MARK}line %s\t%s\n' "$f" "$line"; done &
+           done; done;
+           wait $main"#
+    );
+    format!("{start} {}", if query.end == LogEnd::Never { &follow } else { r#"-- "$@""# })
 }
 
 /// The past is read backwards, because versions of `journalctl` disagree on what `--lines` means together with `--since`.
@@ -53,7 +81,8 @@ fn journal(units: &[String], query: &LogQuery, lines: usize) -> String {
         "journalctl --version >/dev/null || exit; \
          [ -n \"$(journalctl -q --system -n 1 2>/dev/null)\" ] || echo {JOURNAL_DENIED}; \
          until={until}; \
-         [ {since} -gt $until ] || {read} -r --since @{since} --until @$until | head -n {lines} | tac; {follow}"
+         [ {since} -gt $until ] || {{ {read} -r --since @{since} --until @$until || echo {MARK}exit $?; }} \
+         | head -n {lines} | tac; {follow}"
     )
 }
 

@@ -2,6 +2,8 @@
 
 use serde::Serialize;
 
+use super::formats::{LEVEL_NAMES, LEVELS, STATUSES, without_colors};
+
 /// How serious a line is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -14,12 +16,27 @@ pub enum Severity {
     Error,
 }
 
+/// Words that decide about a line without a level.
 const WORDS: [(Severity, &[&str]); 3] = [
     (Severity::Info, &["info", "debug", "notice"]),
     (Severity::Warning, &["warn", "warning"]),
     (
         Severity::Error,
-        &["error", "fatal", "crit", "critical", "emerg", "panic", "panicked", "exception", "traceback", "failed"],
+        &[
+            "error",
+            "fatal",
+            "crit",
+            "critical",
+            "emerg",
+            "panic",
+            "panicked",
+            "exception",
+            "traceback",
+            "failed",
+            "uncaught",
+            "unhandled",
+            "segfault",
+        ],
     ),
 ];
 
@@ -33,11 +50,33 @@ impl Severity {
         }
     }
 
-    /// Judges a line by its HTTP status, or by the first word that names a level.
+    /// Judges a line by its stated level and its HTTP status, or else by its words.
     pub(super) fn of_text(text: &str) -> Self {
-        if let Some(status) = http_status(text) {
-            return if (500..600).contains(&status) { Self::Error } else { Self::Info };
+        let text = without_colors(text);
+        // Docker wraps each line in its files.
+        let text = text.strip_prefix(r#"{"log":""#).unwrap_or(&text);
+        match (LEVELS.first(text).map(|(_, level)| Self::of_level(level)), STATUSES.first(text)) {
+            (None | Some(Self::Info), Some((_, status))) if status.starts_with('5') => Self::Error,
+            (Some(stated), _) => stated,
+            // Visitors choose the words in a request.
+            (None, Some((start, _))) => Self::of_words(text[..start].split(['"', '/']).next().unwrap_or_default()),
+            (None, None) => Self::of_words(text),
         }
+    }
+
+    /// Converts a name, a letter, or a number of syslog, pino or Monolog.
+    fn of_level(level: &str) -> Self {
+        let is_in = |names: &str| names.split('|').any(|name| name.eq_ignore_ascii_case(level));
+        match level {
+            "E" | "F" | "50" | "60" | "400" | "500" | "550" | "600" => Self::Error,
+            "W" | "40" | "300" => Self::Warning,
+            _ if is_in(LEVEL_NAMES[2]) => Self::Error,
+            _ if is_in(LEVEL_NAMES[1]) => Self::Warning,
+            _ => Self::of_priority(level),
+        }
+    }
+
+    fn of_words(text: &str) -> Self {
         // Paths and names stay whole, so that `/var/log/error.log` does not match.
         let mut words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"/_-".contains(c));
         words.find_map(Self::of_word).unwrap_or(Self::Info)
@@ -50,16 +89,18 @@ impl Severity {
     }
 }
 
-/// Returns the status in `"GET / HTTP/1.1" 200` or `GET / 200`.
-fn http_status(text: &str) -> Option<u16> {
-    let starts = [" HTTP/", "GET /", "POST /", "PUT /", "PATCH /", "DELETE /"];
-    let (_, rest) = starts.into_iter().find_map(|start| text.split_once(start))?;
-    rest.split(' ').nth(1)?.parse().ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_format_reads_its_example() {
+        for (formats, expected) in [(&LEVELS, Severity::Warning), (&STATUSES, Severity::Error)] {
+            for example in formats.examples() {
+                assert_eq!(Severity::of_text(example), expected, "{example}");
+            }
+        }
+    }
 
     #[test]
     fn problems_are_recognised_in_common_formats() {
@@ -71,6 +112,12 @@ mod tests {
             ("level=WARN msg=\"retry failed\"", Severity::Warning),
             ("production.ERROR: no database", Severity::Error),
             ("POST /checkout 504 3003 ms", Severity::Error),
+            ("\x1b[31merror\x1b[39m: no stock", Severity::Error),
+            ("ERROR no token: GET /login 403", Severity::Error),
+            ("failed to load user info: timeout", Severity::Error),
+            ("payment failed status=402", Severity::Error),
+            ("GET /ERROR?status=500 404 9 ms", Severity::Info),
+            ("GET /cart 512 ms", Severity::Info),
             ("KeyError: 'id'", Severity::Error),
             ("opened /var/log/error.log, 0 errors", Severity::Info),
         ] {

@@ -1,79 +1,97 @@
 //! Finds the time stamp in a line of a file or command.
 
-use jiff::fmt::strtime::BrokenDownTime;
+use jiff::Timestamp;
+use jiff::civil::{Date, Time};
 use jiff::tz::Offset;
-use jiff::{SignedDuration, Timestamp};
+use regex::bytes::Captures;
 
-/// A time after this many bytes is part of the message, except in JSON.
-const SEARCHED_BYTES: usize = 100;
+use super::formats::{BEFORE_TIME, MONTHS, TIME_KEYS, TIMES, without_colors};
+use crate::zone::split_zone;
 
-/// The formats of a date before the time of day, with their lengths.
-const DATES: [(&str, usize); 5] =
-    [("%Y-%m-%d", 10), ("%Y/%m/%d", 10), ("%d/%b/%Y", 11), ("%d-%b-%Y", 11), ("%b %e", 6)];
-
-/// The length of `03:12:45`.
-const TIME_BYTES: usize = 8;
-
-/// Returns the time of a line, and the line without a time stamp at its start. `now` and `zone` are those of the droplet.
+/// Returns the time of a line, and the line without a time stamp at its start. `zone` applies if the line names none.
 pub fn split_time(line: &str, now: Timestamp, zone: Offset) -> Option<(Timestamp, &str)> {
-    if line.starts_with('{') {
-        let keys = ["\"time\":", "\"ts\":", "\"timestamp\":", "\"@timestamp\":", "\"time_local\":"];
-        if let Some((_, value)) = keys.into_iter().find_map(|key| line.split_once(key)) {
-            return Some((parse_unix(value.trim_start()).or_else(|| Some(find_date(value, now, zone)?.0))?, line));
+    let plain = without_colors(line);
+    let Some((at, before, rest)) = find_time(&plain, now, zone) else {
+        return Some((find_named_time(&plain, now, zone)?, line));
+    };
+    let rest = line.strip_prefix(&plain[..plain.len() - rest.len()]).filter(|_| before.is_empty());
+    Some((at, rest.map_or(line, |rest| rest.strip_prefix(' ').unwrap_or(rest))))
+}
+
+/// Finds the time of a record in JSON or `key=value`. Objects inside a record or a message have other times.
+fn find_named_time(line: &str, now: Timestamp, zone: Offset) -> Option<Timestamp> {
+    let is_record = line.split_once('{').is_some_and(|(before, _)| BEFORE_TIME.find(before).next().is_some());
+    let (mut rest, mut depth) = (line, 0);
+    loop {
+        let (key, value) = rest.split_at_checked(TIME_KEYS.find(rest).next()?.get(0)?.end())?;
+        depth = (depth + key.matches('{').count()).saturating_sub(key.matches('}').count());
+        if depth == 0 || is_record && (depth == 1 || key.ends_with(r#"{"$date":""#)) {
+            let text = value.split('"').next()?;
+            if let Some(at) = parse_unix(text).or_else(|| Some(find_time(text, now, zone)?.0)) {
+                return Some(at);
+            }
         }
+        rest = Some(value).filter(|_| is_record && depth > 0)?;
     }
-    find_date(line, now, zone)
 }
 
-fn find_date(line: &str, now: Timestamp, zone: Offset) -> Option<(Timestamp, &str)> {
-    let windows = line.as_bytes().windows(TIME_BYTES).take(SEARCHED_BYTES).enumerate();
-    let mut times = windows.filter(|(_, bytes)| bytes[2] == b':' && bytes[5] == b':');
-    times.find_map(|(position, _)| {
-        let (time, length) = BrokenDownTime::parse_prefix("%H:%M:%S", line.get(position..)?).ok()?;
-        let (fraction, rest) = split_fraction(line.get(position + length..)?);
-        let (zone, rest) = split_zone(rest).unwrap_or((zone, rest));
-        let (start, mut date) = DATES.into_iter().find_map(|(format, length)| {
-            let start = position.checked_sub(length + 1)?;
-            Some((start, BrokenDownTime::parse(format, line.get(start..start + length)?).ok()?))
-        })?;
-        if date.year().is_none() {
-            let today = zone.to_datetime(now);
-            date.set_year(Some(today.year() - i16::from(date.month()? > today.month()))).ok()?;
-        }
-        let at = zone.to_timestamp(date.to_date().ok()?.to_datetime(time.to_time().ok()?)).ok()?;
-        Some((at.checked_add(fraction).ok()?, if start == 0 { rest.strip_prefix(' ').unwrap_or(rest) } else { line }))
-    })
+/// Returns the time stamp of a text, and what stands before and after it.
+fn find_time(text: &str, now: Timestamp, zone: Offset) -> Option<(Timestamp, &str, &str)> {
+    let found = TIMES.find(text).min_by_key(|found| found.get(0).map(|all| all.start()))?;
+    let (before, after) = (text.get(..found.get(0)?.start())?, text.get(found.get(0)?.end()..)?);
+    BEFORE_TIME.find(before).next()?;
+    let (mut zones, rest) = split_zone(after);
+    if zones.is_empty() || zones.contains(&zone.to_time_zone()) {
+        zones = vec![zone.to_time_zone()];
+    }
+    let (time, dates) = (read_clock(&found)?, read_dates(&found, zone.to_datetime(now).year())?);
+    let all =
+        dates.iter().flat_map(|date| zones.iter().filter_map(|zone| zone.to_timestamp(date.to_datetime(time)).ok()));
+    // Of several meanings, the nearest counts, so that a fresh line is not dropped as old. No zone is two days ahead.
+    let distance = |at: &Timestamp| (at.duration_since(now).as_hours() >= 48, at.duration_since(now).abs());
+    Some((all.min_by_key(distance)?, before, rest))
 }
 
-/// Parses seconds or milliseconds since 1970.
+fn group<'a>(found: &Captures<'a>, name: &str) -> Option<&'a str> {
+    str::from_utf8(found.name(name)?.as_bytes()).ok()
+}
+
+/// Returns the dates that a time stamp can mean.
+fn read_dates(found: &Captures<'_>, this_year: i16) -> Option<Vec<Date>> {
+    let (name, day) = (group(found, "month")?, group(found, "day")?.parse().ok()?);
+    let month = name.parse().ok().or_else(|| Some(MONTHS.split('|').zip(1..).find(|(known, _)| *known == name)?.1))?;
+    let years =
+        group(found, "year").and_then(|year| year.parse().ok()).map_or(this_year - 1..=this_year, |year| year..=year);
+    let is_any_order = group(found, "any_order").is_some() && group(found, "half").is_none();
+    let dates = |year| [Date::new(year, month, day).ok(), Date::new(year, day, month).ok().filter(|_| is_any_order)];
+    Some(years.flat_map(dates).flatten().collect())
+}
+
+fn read_clock(found: &Captures<'_>) -> Option<Time> {
+    let number = |name| group(found, name)?.parse::<i8>().ok();
+    let hour = match group(found, "half") {
+        Some(half) => number("hour")? % 12 + 12 * i8::from(half == "P"),
+        None => number("hour")?,
+    };
+    Time::new(
+        hour,
+        number("minute")?,
+        number("second").unwrap_or(0),
+        nanoseconds(group(found, "fraction").unwrap_or_default()),
+    )
+    .ok()
+}
+
+/// Parses seconds since 1970, or thousandths, millionths or billionths of them.
 fn parse_unix(text: &str) -> Option<Timestamp> {
-    let (digits, rest) = split_digits(text);
-    match digits.len() {
-        10 => Timestamp::from_second(digits.parse().ok()?).ok()?.checked_add(split_fraction(rest).0).ok(),
-        13 => Timestamp::from_millisecond(digits.parse().ok()?).ok(),
-        _ => None,
-    }
+    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
+    let (second, fraction) = text.split_at_checked(10).filter(|_| matches!(digits, 10 | 13 | 16 | 19))?;
+    Timestamp::new(second.parse().ok()?, nanoseconds(fraction.trim_start_matches('.'))).ok()
 }
 
-fn split_digits(text: &str) -> (&str, &str) {
-    text.split_at(text.bytes().take_while(u8::is_ascii_digit).count())
-}
-
-fn split_fraction(text: &str) -> (SignedDuration, &str) {
-    let parts = text.strip_prefix(['.', ',']).map(split_digits).filter(|(digits, _)| !digits.is_empty());
-    let Some((digits, rest)) = parts else { return (SignedDuration::ZERO, text) };
-    (SignedDuration::from_nanos(format!("{digits:0<9.9}").parse().unwrap_or(0)), rest)
-}
-
-/// Parses the time zone at the start of a text: `Z`, `UTC`, `+01:00` or `+0100`.
-pub fn split_zone(text: &str) -> Option<(Offset, &str)> {
-    if let Some(rest) = text.strip_prefix('Z').or_else(|| text.strip_prefix(" UTC")) {
-        return Some((Offset::UTC, rest));
-    }
-    let text = Some(text.strip_prefix(' ').unwrap_or(text)).filter(|text| text.starts_with(['+', '-']))?;
-    let (time, length) =
-        ["%:z", "%z"].into_iter().find_map(|format| BrokenDownTime::parse_prefix(format, text).ok())?;
-    Some((time.offset()?, text.get(length..)?))
+fn nanoseconds(fraction: &str) -> i32 {
+    let digits = fraction.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
+    format!("{digits:0<9.9}").parse().unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -88,12 +106,41 @@ mod tests {
     }
 
     #[test]
+    fn each_format_reads_its_example() {
+        let starts =
+            BEFORE_TIME.examples().chain(TIME_KEYS.examples()).map(|start| format!("{start}2026-12-05 04:12:45"));
+        for line in TIMES.examples().map(str::to_owned).chain(starts) {
+            assert_eq!(split(&line).map(|(at, _)| at.to_string()).as_deref(), Some("2026-12-05T03:12:45Z"), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_date_in_a_message_is_not_its_time() {
+        for start in [
+            "KeyError: ",
+            "  ",
+            "ERROR expired at [",
+            "AND due < '",
+            r#"bad order {"time":""#,
+            r#"{"order":{"time":""#,
+            "bad time=",
+        ] {
+            assert_eq!(split(&format!("{start}2020-01-01 00:00:00")), None, "{start}");
+        }
+    }
+
+    #[test]
     fn common_time_stamps_become_utc() {
         for (line, fraction) in [
             ("2026-12-05T03:12:45.123456789Z docker", ".123456789"),
             ("2026-12-05T05:12:45+02:00 rsyslog", ""),
             ("2026-12-05 04:12:45,250 - python", ".25"),
             ("2026-12-05 03:12:45.5 UTC [7] postgres", ".5"),
+            ("2026-12-05 00:12:45 -03 [7] postgres", ""),
+            ("2026-12-05 12:12:45 JST [7] postgres", ""),
+            ("[04-Dec-2026 22:12:45 America/New_York] php", ""),
+            ("\x1b[2m05/12/2026 04:12:45\x1b[0m", ""),
+            (r#"{"job":{"ts":1500000000},"time":12,"ts":1796440365000000}"#, ""),
             ("2026/12/05 04:12:45 [error] nginx", ""),
             ("2001:db8::10:20:30 - - [04/Dec/2026:22:12:45 -0500] \"GET /\"", ""),
             ("Dec  5 04:12:45 web001 syslog", ""),

@@ -111,8 +111,9 @@ fn recommend(
     } else {
         recommend_by_targets(tracked, forecast, observation, spec, policy)
     };
-    // Adding a droplet is more urgent than replacing a failing one, unless the maximum is reached.
-    let can_replace = by_load.action != ScalingAction::Up || observation.count() >= policy.max;
+    // Adding a droplet is more urgent than replacing a failing one, unless there is no room.
+    let can_replace = by_load.action != ScalingAction::Up
+        || policy.free_places(observation.highest_clone_price(spec), 0, observation).0 == 0;
     match clone_to_replace(observation, spec, policy).filter(|_| can_replace) {
         Some(reason) => Recommendation { action: ScalingAction::Down, desired: current, reason },
         None => by_load,
@@ -304,7 +305,8 @@ fn refusals_down(
     policy: &Policy,
 ) -> Vec<Refusal> {
     let mut found = Vec::new();
-    found.extend((policy.mode == ScalingMode::UpOnly).then_some(Refusal::UpOnly));
+    let is_replacement = matches!(reason, Reason::Unhealthy { .. });
+    found.extend((policy.mode == ScalingMode::UpOnly && !is_replacement).then_some(Refusal::UpOnly));
     let clone = observation.next_to_remove(spec, false);
     match clone {
         None if observation.serving().count() <= policy.min => found.push(Refusal::AtMinimum { min: policy.min }),

@@ -60,7 +60,9 @@ pub enum SchedulePeriod {
 
 impl fmt::Display for Limits {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "min {}, max {}", self.min, self.max)
+        let [min, max] = [self.min, self.max]
+            .map(|count| if count == TemporaryLimits::OPEN { "as scheduled".to_owned() } else { count.to_string() });
+        write!(f, "min {min}, max {max}")
     }
 }
 
@@ -133,17 +135,22 @@ impl Policy {
     /// Returns the limits that the configuration sets for this time.
     #[must_use]
     pub fn limits(&self, now: Timestamp) -> Limits {
+        self.limits_at(now, None)
+    }
+
+    fn scheduled_limits(&self, now: Timestamp) -> Limits {
         let weekly = self.schedule.starts(now).into_iter().rfind(|(at, _)| *at <= now).map(|(_, entry)| entry);
         let dates = self.schedule.dates().filter(|((from, until), _)| (*from..*until).contains(&now));
         let entries = weekly.into_iter().chain(dates.map(|(_, entry)| entry));
-        let Limits { min, max } = entries.fold(self.usual_limits(), |limits, entry| Self::limits_with(entry, limits));
-        Limits { min: min.min(max), max }
+        entries.fold(self.usual_limits(), |limits, entry| Self::limits_with(entry, limits))
     }
 
     /// Returns the limits at this time if nobody changes them.
     fn limits_at(&self, at: Timestamp, temporary: Option<&TemporaryLimits>) -> Limits {
         let temporary = temporary.filter(|limits| at < limits.until);
-        temporary.map_or_else(|| self.limits(at), |limits| Limits { min: limits.min, max: limits.max })
+        let usual = self.scheduled_limits(at);
+        let (min, max) = temporary.map_or((usual.min, usual.max), |limits| limits.or(usual.min, usual.max));
+        Limits { min: min.min(max), max }
     }
 
     /// Returns the next limits of the cluster, and when they start.

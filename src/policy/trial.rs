@@ -36,12 +36,13 @@ pub(super) fn need(
     let known: Vec<&LoadSample> = history.iter().filter(|sample| sample.values.contains_key(&metric)).collect();
     let last = *known.last()?;
     let during = |period: Duration| known.iter().filter(move |sample| elapsed(sample.at, last.at) <= period);
-    // One busy sample may be chance.
-    let is_busy = during(policy.stabilization_up.max(policy.metrics_step))
-        .all(|sample| sample.values.get(&metric).is_some_and(|e| e.value - e.margin > target));
+    // One busy sample may be chance, and so may data from a minority of the droplets.
+    let is_busy = last.share_known(metric) >= 0.5
+        && during(policy.stabilization_up.max(policy.metrics_step))
+            .all(|sample| sample.values.get(&metric).is_some_and(|e| e.value - e.margin > target));
     let is_calm = during(policy.stabilization_down)
         .all(|sample| sample.values.get(&metric).is_some_and(|e| e.value + e.margin < target * CALM));
-    let droplets = match last_addition(&known, metric) {
+    let droplets = match last_addition(&known, metric, target) {
         Addition::None | Addition::Helped if is_busy => current + 1,
         // Zero means that the metric does not matter for the number of droplets.
         Addition::Useless if is_busy => 0,
@@ -74,7 +75,7 @@ enum Addition {
     Useless,
 }
 
-fn last_addition(samples: &[&LoadSample], metric: Metric) -> Addition {
+fn last_addition(samples: &[&LoadSample], metric: Metric, target: f64) -> Addition {
     let has_grown = |i: &usize| samples[*i].serving > samples[i - 1].serving + 0.01;
     let Some(end) = (1..samples.len()).rfind(has_grown) else { return Addition::None };
     let start = (1..=end).rev().take_while(has_grown).last().unwrap_or(end);
@@ -87,6 +88,8 @@ fn last_addition(samples: &[&LoadSample], metric: Metric) -> Addition {
     let after = &samples[end + 1..];
     match after {
         [] => Addition::Pending,
+        // It says nothing about a problem that started later.
+        _ if samples[start - 1..].chunks(1).any(|sample| mean(sample) <= target) => Addition::None,
         _ if mean(&after[..after.len().min(COMPARED_SAMPLES)]) <= before * (1.0 - HELPED) => Addition::Helped,
         _ => Addition::Useless,
     }

@@ -40,7 +40,7 @@ pub fn to_image(image: &world::Image) -> Image {
 pub fn to_invoice_item(charge: world::Charge) -> InvoiceItem {
     let until = timestamp(charge.until_ms);
     let world::Charge { droplet, uuid, description, amount, .. } = charge;
-    InvoiceItem { droplet: droplet.map(DropletId), uuid, description, amount, until }
+    InvoiceItem { droplet: droplet.map(DropletId), uuid, description, amount: Some(amount), until: Some(until) }
 }
 
 fn to_address((ip, public): (String, bool)) -> Address {
@@ -64,6 +64,8 @@ pub fn to_droplet(droplet: &droplet::Droplet, world: &World) -> Droplet {
         vpc: Some(droplet.vpc.clone()),
         tags: droplet.tags.iter().cloned().collect(),
         addresses: droplet.addresses().into_iter().map(to_address).collect(),
+        has_volumes: false,
+        is_from_marketplace: false,
         features: droplet.features().iter().map(|feature| (*feature).to_owned()).collect(),
     }
 }
@@ -81,6 +83,7 @@ pub fn to_load_balancer(balancer: &Balancer, now_ms: i64) -> LoadBalancer {
         membership: balancer.tag.clone().map_or(Membership::ById, Membership::ByTag),
         members: balancer.members.keys().map(|id| DropletId(*id)).collect(),
         forwards_http: !balancer.is_network,
+        nodes: 1,
         request_timeout: Some(super::balancer::IDLE_TIMEOUT),
         health_check: Some(Box::new(HealthCheck {
             protocol: "http".to_owned(),

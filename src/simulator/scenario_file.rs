@@ -77,7 +77,7 @@ impl Scenario {
 
     /// Loads a scenario file.
     pub fn load(path: &Path) -> Result<Self, ScenarioError> {
-        let text = std::fs::read_to_string(path)
+        let text = crate::input::read_small_file(path)
             .map_err(|error| ScenarioError::Unreadable { path: path.to_owned(), error })?;
         let scenario = Self::parse(&text, &path.display().to_string())?;
         Ok(Self { folder: path.parent().map(Path::to_owned), ..scenario })

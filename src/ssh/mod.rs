@@ -7,6 +7,7 @@ mod address;
 mod client;
 mod output;
 mod process;
+mod quote;
 mod sockets;
 
 use std::time::Duration;
@@ -14,7 +15,9 @@ use std::time::Duration;
 pub use address::{AddressChoice, check_running};
 pub use client::Ssh;
 pub use output::{Captured, LineReader};
+pub(crate) use process::RemoteCommand;
 pub use process::{RemoteProcess, RemoteResult};
+pub(crate) use quote::join_for_any_shell;
 
 use crate::cluster::format_duration;
 

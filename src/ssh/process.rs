@@ -1,12 +1,15 @@
 //! Runs a command on a droplet.
 
+use std::pin::pin;
 use std::process::Stdio;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future;
+use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
 use tokio::sync::Semaphore;
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 
 use super::{Captured, LineReader, SSH_FAILED, Ssh, SshError};
@@ -20,6 +23,14 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The line that says that the login has finished. Earlier output comes from the startup files of the shell.
 const READY: &str = "dropscale-ready";
+
+/// A line for the user's shell, with its input and its time limit.
+#[derive(Clone)]
+pub(crate) struct RemoteCommand {
+    pub line: String,
+    pub input: Arc<[u8]>,
+    pub limit: Duration,
+}
 
 /// A running command. Its input stays open until this is dropped, which ends `ssh`.
 pub struct RemoteProcess {
@@ -61,13 +72,33 @@ impl Ssh {
 
     /// Runs a command without any input. The time limit starts after the login.
     pub async fn run(&self, droplet: &Droplet, command: &str, limit: Duration) -> RemoteResult {
-        match self.start(droplet, command).await {
-            Ok(mut process) => {
-                process.child.stdin = None;
-                process.finish(limit).await
-            }
-            Err(error) => error.into(),
+        let command = RemoteCommand { line: command.to_owned(), input: Arc::default(), limit };
+        self.run_until(droplet, &command, future::pending()).await
+    }
+
+    /// Runs a command. If `stop` resolves first, returns what it has written so far.
+    pub(crate) async fn run_until(
+        &self,
+        droplet: &Droplet,
+        command: &RemoteCommand,
+        stop: impl Future<Output = ()>,
+    ) -> RemoteResult {
+        let mut stop = pin!(stop);
+        let started = tokio::select! {
+                   biased;
+                   () = &mut stop => Err(SshError::Interrupted),
+                   started = self.start(droplet, &command.line) => started,
+        };
+        let mut process = match started {
+            Ok(process) => process,
+            Err(error) => return error.into(),
+        };
+        let (input, mut writing) = (Arc::clone(&command.input), JoinSet::new());
+        if let Some(mut pipe) = process.child.stdin.take() {
+            // A command may end without reading all of it.
+            writing.spawn(async move { pipe.write_all(&input).await });
         }
+        process.finish_until(command.limit, stop).await
     }
 }
 
@@ -94,18 +125,24 @@ impl RemoteProcess {
     }
 
     /// Reads the rest of the output, and waits for the end.
-    pub async fn finish(mut self, limit: Duration) -> RemoteResult {
+    pub async fn finish(self, limit: Duration) -> RemoteResult {
+        self.finish_until(limit, future::pending()).await
+    }
+
+    async fn finish_until(mut self, limit: Duration, stop: impl Future<Output = ()>) -> RemoteResult {
         let (mut stdout, mut stderr) = Default::default();
         // `wait` closes the input, which would stop a log script before it exits.
         let _input = self.child.stdin.take();
         let end = future::join3(self.child.wait(), self.output.capture(&mut stdout), self.errors.capture(&mut stderr));
-        let exit = match timeout(limit, end).await {
-            Ok((status, ..)) => {
-                let code = status.ok().and_then(|status| status.code()).filter(|code| *code != SSH_FAILED);
-                code.ok_or_else(|| SshError::Connection("connection lost, or exit code 255".to_owned()))
-            }
-            Err(_) => Err(SshError::Unfinished(limit)),
+        let end = tokio::select! {
+                    biased;
+                    () = stop => Err(SshError::Interrupted),
+                    end = timeout(limit, end) => end.map_err(|_| SshError::Unfinished(limit)),
         };
+        let exit = end.and_then(|(status, ..)| {
+            let code = status.ok().and_then(|status| status.code()).filter(|code| *code != SSH_FAILED);
+            code.ok_or_else(|| SshError::Connection("connection lost, or exit code 255".to_owned()))
+        });
         RemoteResult { exit, stdout, stderr }
     }
 }
@@ -116,6 +153,10 @@ fn explain_failed_login(lines: &[String]) -> SshError {
     let last = lines.iter().map(|line| line.trim()).rfind(|line| !line.is_empty());
     if has("Permission denied") || has("Too many authentication failures") {
         SshError::Refused("permission denied. Check the setting ssh_user, and add your key with ssh-add".to_owned())
+    } else if has("Password change required") || has("password has expired") {
+        SshError::Refused(
+            "the password has expired, as on droplets that are created without a key. Set clone.ssh_keys".to_owned(),
+        )
     } else if has("Host key verification failed") {
         SshError::Refused("the host key is unknown or has changed. Open a shell on it to see why".to_owned())
     } else {

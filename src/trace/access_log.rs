@@ -53,5 +53,12 @@ pub fn read(reader: impl Read) -> Result<Trace, TraceError> {
         }
         next = Some(minute + 1);
     }
-    Ok(Trace { samples, step: MINUTE, unit: TraceUnit::Per(MINUTE), columns: 1, zone: TraceZone::Known })
+    Ok(Trace {
+        samples,
+        step: MINUTE,
+        unit: TraceUnit::Per(MINUTE),
+        is_unit_assumed: false,
+        columns: 1,
+        zone: TraceZone::Known,
+    })
 }

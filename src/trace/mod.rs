@@ -1,6 +1,6 @@
 //! Reads recorded traffic from the files that monitoring tools, spreadsheets and web servers write.
 //!
-//! `text` decodes the bytes, and `report` converts JSON to CSV. `table` finds the columns of a CSV file with the help of
+//! `report` converts JSON to CSV. `table` finds the columns of a CSV file with the help of
 //! `title`, `number`, `date` and `time`, and `rows` converts the rows to requests per second. `access_log` counts the lines
 //! of access logs. What remains ambiguous is an error that names the option to pass.
 
@@ -11,7 +11,6 @@ mod options;
 mod report;
 mod rows;
 mod table;
-mod text;
 mod time;
 mod title;
 
@@ -26,7 +25,12 @@ use serde::{Serialize, Serializer};
 pub use options::{DateOrder, DecimalMark, RequestUnit, TraceChoices, TraceError, TraceOptions};
 
 use crate::cluster::{Sample, elapsed, format_duration};
+use crate::input::{LimitedReader, decode};
 use table::Separators;
+
+/// The largest CSV file, and the longest line. An access log can be larger, because it is only counted.
+const MAX_MIB: usize = 512;
+const MAX_LINE_MIB: usize = 1;
 
 /// Recorded traffic.
 #[derive(Debug, Clone, PartialEq)]
@@ -37,6 +41,8 @@ pub struct Trace {
     pub step: Duration,
     /// What the numbers in the file count.
     pub unit: TraceUnit,
+    /// True if neither the file nor an option names the unit.
+    pub is_unit_assumed: bool,
     /// How many columns were added up.
     pub columns: usize,
     /// What is known about the times in the file.
@@ -65,17 +71,28 @@ pub enum TraceZone {
 
 /// Reads a file.
 pub fn read(input: impl Read, options: &TraceOptions) -> Result<Trace, TraceError> {
-    let text = text::decode(input)?;
+    let text = decode(input)?;
     if access_log::is_access_log(&text.head) {
-        access_log::read(text.reader)
+        access_log::read(LimitedReader::new(text.reader, usize::MAX, MAX_LINE_MIB))
     } else if report::is_json(&text.head) {
         let csv = report::json_to_csv(text.reader)?;
         // The lines are not those of the file.
-        rows::read(&*csv, Separators::CSV, options).map_err(|error| TraceError { line: None, ..error })
+        rows::read(&*csv, Separators::CSV, "", options).map_err(|error| TraceError { line: None, ..error })
     } else if report::is_goaccess(&text.head) {
-        rows::read(&*report::goaccess_to_csv(text.reader)?, Separators::CSV, options)
+        rows::read(
+            &*report::goaccess_to_csv(LimitedReader::new(text.reader, MAX_MIB, MAX_LINE_MIB))?,
+            Separators::CSV,
+            "",
+            options,
+        )
     } else {
-        rows::read(text.reader, Separators::find(&text.head), options)
+        let comment = text.head.lines().map_while(|line| line.strip_prefix('#')).last().unwrap_or_default();
+        rows::read(
+            LimitedReader::new(text.reader, MAX_MIB, MAX_LINE_MIB),
+            Separators::find(&text.head),
+            comment,
+            options,
+        )
     }
 }
 

@@ -19,12 +19,18 @@ use crate::cluster::Sample;
 
 /// How many rows show how a file is written. This many minutes are two weeks, so that dates have days after the 12th.
 const HEAD_ROWS: usize = 20_000;
+const HEAD_CELLS: usize = 5_000_000;
 
 /// Ten years of minutes.
 const MAX_ROWS: usize = 5_000_000;
 
-/// Reads a CSV file.
-pub fn read(input: impl Read, separators: Separators, options: &TraceOptions) -> Result<Trace, TraceError> {
+/// Reads a CSV file. The comment above it may have the titles or the unit.
+pub fn read(
+    input: impl Read,
+    separators: Separators,
+    comment: &str,
+    options: &TraceOptions,
+) -> Result<Trace, TraceError> {
     let mut reader = separators.reader(input);
     let mut next = || {
         let mut cells = StringRecord::new();
@@ -32,7 +38,18 @@ pub fn read(input: impl Read, separators: Separators, options: &TraceOptions) ->
         Ok::<_, TraceError>(is_row.then(|| TraceRow { line: reader.position().line() - 1, cells }))
     };
     let mut rows = std::iter::from_fn(|| next().transpose());
-    let head: Vec<TraceRow> = rows.by_ref().take(HEAD_ROWS).collect::<Result<_, _>>()?;
+    let (mut head, mut cells) = (Vec::new(), 0);
+    while head.len() < HEAD_ROWS
+        && cells < HEAD_CELLS
+        && let Some(row) = rows.next().transpose()?
+    {
+        cells += row.cells.len();
+        head.push(row);
+    }
+    let cells: StringRecord = comment.split(char::from(separators.cell)).map(str::trim).collect();
+    if TraceTable::find(&head)?.is_described_by(&cells) {
+        head.insert(0, TraceRow { line: 0, cells });
+    }
     let table = TraceTable::find(&head)?;
     let mut format = RowFormat::detect(&table, separators.cell, options)?;
     let mut points = Vec::new();
@@ -57,7 +74,8 @@ pub fn read(input: impl Read, separators: Separators, options: &TraceOptions) ->
         .or(default_step)
         .ok_or_else(|| TraceError::new("there are fewer than two rows with requests"))?;
     let samples = convert(samples, format.unit, step);
-    Ok(Trace { samples, step, unit: format.unit, columns: format.columns.values.len(), zone })
+    let is_unit_assumed = options.unit.is_none() && !matches!(format.columns.meaning, Meaning::Rate(_));
+    Ok(Trace { samples, step, unit: format.unit, is_unit_assumed, columns: format.columns.values.len(), zone })
 }
 
 /// The requests of a row.
@@ -165,7 +183,7 @@ fn quote(cell: &str) -> String {
     format!("{:?}", cell.chars().take(40).collect::<String>())
 }
 
-/// Finds out whether numbers are a rate or a count. Counts are whole numbers.
+/// Finds out whether numbers are a rate or a count.
 fn find_unit(meaning: Meaning, numbers: &[f64]) -> Result<TraceUnit, TraceError> {
     let falls = || numbers.windows(2).filter(|pair| pair[1] < pair[0]).count();
     match meaning {
@@ -174,7 +192,7 @@ fn find_unit(meaning: Meaning, numbers: &[f64]) -> Result<TraceUnit, TraceError>
             let problem = "the numbers only grow, as if they counted all requests since a server started";
             Err(TraceError::new(format!("{problem}. Export their rate instead")))
         }
-        _ if numbers.iter().all(|number| number.fract() == 0.0) => Ok(TraceUnit::PerRow),
+        _ if meaning == Meaning::Count || numbers.iter().all(|number| number.fract() == 0.0) => Ok(TraceUnit::PerRow),
         // The name of a server.
         Meaning::Unknown => Ok(TraceUnit::Per(Duration::from_secs(1))),
         _ => Err(TraceError::new("the numbers can be a rate, a count or an average").or(UNIT)),

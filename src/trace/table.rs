@@ -111,6 +111,13 @@ impl<'a> TraceTable<'a> {
         Ok(Self { titles, rows })
     }
 
+    /// Returns true if a comment names requests, and is a heading or has the titles that the table lacks.
+    pub fn is_described_by(&self, comment: &StringRecord) -> bool {
+        let fits = comment.len() == 1 || self.titles.is_empty() && comment.len() == self.rows[0].cells.len();
+        fits && !is_data(comment)
+            && comment.iter().any(|cell| matches!(Meaning::of(cell), Meaning::Rate(_) | Meaning::Count))
+    }
+
     /// Returns everything that is written above a column.
     pub fn title(&self, column: usize) -> String {
         let titles = self.titles.iter().filter(|row| row.cells.len() > 1).map(|row| row.cell(column));
@@ -208,7 +215,10 @@ impl<'a> TraceTable<'a> {
         }
         let first_cell = |column: &usize| self.column(*column).next().map(|(_, cell)| Meaning::of(cell));
         let around = labels.iter().chain(values).filter_map(first_cell);
-        match std::iter::once(meaning).chain(around).find(|meaning| *meaning != Meaning::Unknown) {
+        let headings = self.titles.iter().filter(|row| row.cell(1).is_empty()).map(|row| Meaning::of(row.cell(0)));
+        let rate = around.clone().chain(headings).find(|meaning| matches!(meaning, Meaning::Rate(_)));
+        match std::iter::once(meaning).chain(around).find(|meaning| *meaning != Meaning::Unknown).or(rate) {
+            Some(Meaning::Count) => Ok(rate.unwrap_or(Meaning::Count)),
             Some(Meaning::Other) => Err(no_requests()),
             Some(meaning) => Ok(meaning),
             // Without any text, nothing says that it is a rate.

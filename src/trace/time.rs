@@ -154,7 +154,7 @@ fn number_format(cells: &[(u64, &str)], title: &str) -> TimeFormat {
     let has_fractions = numbers.iter().any(|number| number.fract() != 0.0);
     if numbers.is_empty() {
         TimeFormat::Minutes
-    } else if numbers.iter().any(|number| unix_ms(*number).is_some()) {
+    } else if numbers.iter().take(2).any(|number| unix_ms(*number).is_some()) {
         TimeFormat::Unix
     } else if numbers.iter().all(|number| SERIAL_DAYS.contains(number)) && (has_fractions || counts_days) {
         TimeFormat::Serial

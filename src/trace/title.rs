@@ -73,7 +73,11 @@ pub fn is_general(title: &str) -> bool {
 
 /// Returns the first unit of time in a title, such as the hour in `Nth hour`.
 pub fn time_in(title: &str) -> Option<Duration> {
-    words(title).chunks(1).find_map(time)
+    words(title).chunks(1).find_map(|word| match word[0].as_str() {
+        "ms" | "msec" | "millis" | "milliseconds" => Some(Duration::from_millis(1)),
+        "us" | "µs" | "micros" | "microseconds" => Some(Duration::from_micros(1)),
+        _ => time(word),
+    })
 }
 
 /// Splits a title into lowercase words. Operators and `%` are words, too.

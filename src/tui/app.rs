@@ -486,10 +486,8 @@ impl App {
             }
             None => (KeyContext::Page, view.hints(&context)),
         };
-        frame::draw_footer(frame, footer, &context, keys, &hints);
-        if let Some(toast) = self.toasts.last() {
-            frame::draw_toast(frame, footer, &context, toast);
-        }
+        let room = self.toasts.last().map_or(footer, |toast| frame::draw_toast(frame, footer, &context, toast));
+        frame::draw_footer(frame, room, &context, keys, &hints);
     }
 }
 

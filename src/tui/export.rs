@@ -62,11 +62,14 @@ fn cell(value: &Value) -> String {
 /// Quotes a text if necessary. A leading apostrophe prevents spreadsheets from evaluating it as a formula.
 fn quote(text: &str) -> String {
     let text = clean(text);
-    let prefix = if text.starts_with(['=', '+', '-', '@']) { "'" } else { "" };
-    if prefix.is_empty() && !text.contains([',', '"']) {
+    // Some spreadsheets split at semicolons, and then ignore the quotes. Tabs have become spaces.
+    let is_formula = |part: &str| part.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@']);
+    if !text.contains([',', '"']) && !text.split(';').any(is_formula) {
         return text.into_owned();
     }
-    format!("\"{prefix}{}\"", text.replace('"', "\"\""))
+    let parts: Vec<String> =
+        text.split(';').map(|part| format!("{}{part}", if is_formula(part) { "'" } else { "" })).collect();
+    format!("\"{}\"", parts.join(";").replace('"', "\"\""))
 }
 
 /// Writes a new file that only its owner can read. Returns its name, or what to do.
@@ -102,6 +105,7 @@ mod tests {
         let csv = Records::new(["a", "b", "c", "d", "e", "f"], [row]).csv();
         let expected = "a,b,c,d,e,f\r\n\"a, \"\"b\"\"\",\"'=1+1\",6,1000000000000000000000,,two lines\r\n";
         assert_eq!(csv, expected);
+        assert_eq!(quote("\t=1;=2; b"), "\"' =1;'=2; b\"");
     }
 
     #[test]

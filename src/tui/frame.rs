@@ -109,7 +109,12 @@ pub fn draw_footer(frame: &mut Frame, area: Rect, context: &Context, keys: KeyCo
     }
     let mut x = area.x;
     for (action, line) in useful.into_iter().chain(general) {
-        let width = u16::try_from(line.width()).unwrap_or(u16::MAX).min(area.right().saturating_sub(x));
+        let width = u16::try_from(line.width()).unwrap_or(u16::MAX);
+        // The spaces after a hint need no room.
+        if width > area.right().saturating_sub(x) + 2 {
+            break;
+        }
+        let width = width.min(area.right().saturating_sub(x));
         let place = Rect { x, width, ..area };
         frame.render_widget(line, place);
         context.target(place, Target::Key(action));
@@ -117,14 +122,15 @@ pub fn draw_footer(frame: &mut Frame, area: Rect, context: &Context, keys: KeyCo
     }
 }
 
-/// Draws a message over the keys, where it hides no data.
-pub fn draw_toast(frame: &mut Frame, area: Rect, context: &Context, toast: &Toast) {
+/// Draws a message in the row of the keys, where it hides no data. Returns the room that is left.
+pub fn draw_toast(frame: &mut Frame, area: Rect, context: &Context, toast: &Toast) -> Rect {
     let (symbol, style) = context.theme().level(toast.level);
     let text = format!(" {symbol} {} ", fit(&toast.text, usize::from(area.width).saturating_sub(8)));
     let line = Line::styled(text, style).bold();
     let width = u16::try_from(line.width()).unwrap_or(u16::MAX).min(area.width);
     let place = Rect { x: area.right() - width, width, ..area };
     frame.render_widget(line, place);
+    Rect { width: area.width - width, ..area }
 }
 
 /// Says that the terminal is too small, with the state of the cluster.

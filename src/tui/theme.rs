@@ -183,7 +183,8 @@ impl Theme {
     /// Loads a theme file.
     pub fn load(path: &Path) -> Result<Self, ThemeError> {
         let name = || path.display().to_string();
-        let text = std::fs::read_to_string(path).map_err(|error| ThemeError::Unreadable { path: name(), error })?;
+        let text =
+            crate::input::read_small_file(path).map_err(|error| ThemeError::Unreadable { path: name(), error })?;
         toml::from_str(&text).map_err(|error| ThemeError::Invalid { path: name(), error })
     }
 

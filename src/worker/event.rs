@@ -229,7 +229,7 @@ impl EventKind {
             Self::Autoscaling { on } => format!("Autoscaling is {}", if *on { "on" } else { "off" }),
             Self::AutoscalingRefused(refusal) => format!("Autoscaling stays off: {refusal}"),
             Self::Recommendation { decision, is_autoscaling: true } => decision.to_string(),
-            Self::Recommendation { decision, .. } => format!("Autoscaling is off. Recommended: {decision}"),
+            Self::Recommendation { decision, .. } => format!("Autoscaling is off here. Recommended: {decision}"),
             Self::OperationStarted { kind, reason, .. } => format!("{} started: {reason}", kind.name),
             Self::OperationEnded { kind, outcome: Outcome::Done(text), .. } if kind.is_of_release() => text.clone(),
             Self::OperationEnded { kind, outcome, .. } => {

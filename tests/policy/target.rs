@@ -215,3 +215,20 @@ proptest! {
         prop_assert_eq!(decide_with(&long, &policy()), decide_with(&cluster(&steps[recent..]), &policy()));
     }
 }
+
+#[test]
+fn a_droplet_that_was_added_in_a_calm_moment_does_not_disable_a_target() {
+    let steps = [[(2.0, 100.0); 4], [(3.0, 100.0); 4], [(3.0, 4535.0); 4]].concat();
+    let policy = Policy { targets: [(Metric::ResponseTime, 250.0)].into(), ..policy() };
+    assert_eq!(decide_with(&with_history(history(Metric::ResponseTime, &steps)), &policy).desired, 4);
+}
+
+#[test]
+fn the_memory_of_a_minority_adds_nothing() {
+    let policy = Policy { targets: [(Metric::Memory, 70.0)].into(), ..policy() };
+    for (reporting, desired) in [(2, 8), (6, 9)] {
+        let samples = history(Metric::Memory, &[(8.0, 95.0); 5]).into_iter();
+        let samples = samples.map(|sample| LoadSample { reporting, missing: 8 - reporting, ..sample }).collect();
+        assert_eq!(decide_with(&with_history(samples), &policy).desired, desired);
+    }
+}

@@ -177,7 +177,7 @@ impl Fleet {
         self.with_connections(|connections| connections.most_hanging)
     }
 
-    fn command(&self, arguments: &[&str]) -> Command {
+    pub fn command(&self, arguments: &[&str]) -> Command {
         let root = self.folder.path();
         let mut command = program(root, &self.api.url, &["--config", self.path("config.toml").to_str().unwrap()]);
         if !arguments.contains(&"-o") {

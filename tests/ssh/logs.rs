@@ -64,7 +64,7 @@ fn twenty_droplets_are_followed_while_some_hang_refuse_flood_disappear_and_join(
     for name in fleet.api.droplets() {
         append(&fleet, &name, "hello");
     }
-    append(&fleet, LATER, "a new clone");
+    append(&fleet, LATER, "from the snapshot");
     let flood = "for second in $(seq 60); do yes flood | head -n 100000; sleep 1; done";
     let command = format!("if [ $DROPLET = web003 ]; then {flood}; else tail -f ~/app.log; fi");
     let mut logs = fleet.spawn(&["logs", "-f", "--command", &command]);
@@ -82,12 +82,14 @@ fn twenty_droplets_are_followed_while_some_hang_refuse_flood_disappear_and_join(
     // The new clone gets the same name.
     let (code, _, err) = fleet.run(&["up", "--yes"]);
     assert_eq!(code, 0, "{err}");
+    append(&fleet, LATER, "a new clone");
     append(&fleet, "web019", "still here");
     for text in ["web004 a new clone", "web004: removed, so its logs are gone", "web005 meanwhile", "web019 still here"]
     {
         logs.expect(text);
     }
     assert_eq!(logs.seen.iter().filter(|line| line.contains("web005 hello")).count(), 1);
+    assert!(!logs.seen.iter().any(|line| line.contains("from the snapshot")));
     assert_eq!(fleet.count_connections("web002"), 1, "a refused key is not tried again soon");
 }
 
@@ -117,4 +119,37 @@ fn the_interface_shows_the_configured_logs() {
     pty.keys("q");
     assert_eq!(pty.wait_for_end(), 0);
     pty.assert_restored();
+}
+
+#[test]
+fn a_program_may_log_in_another_zone_than_its_droplet() {
+    let Some(fleet) = Fleet::start(0) else { return };
+    for hours in [-6, 9] {
+        let at = |minutes: i64| (Timestamp::now() + SignedDuration::from_mins(hours * 60 - minutes)).strftime("%F %T");
+        fleet.write("base/app.log", &format!("{} old\n{} fresh\n", at(20), at(0)));
+        let (code, out, err) = fleet.run(&["logs"]);
+        assert!(code == 0 && out.ends_with("app.log: fresh\n") && out.lines().count() == 1, "{out}{err}");
+    }
+}
+
+#[test]
+fn new_files_are_followed_but_no_compressed_or_rotated_ones() {
+    let Some(fleet) = Fleet::start(0) else { return };
+    fleet.write("base/day-0.log.gz", "garbage\n");
+    fleet.write("base/day-1.log", "today\n");
+    let mut logs = fleet.spawn(&["logs", "-f", "--file", "~/day-*"]);
+    logs.expect("day-1.log: today");
+    logs.expect("day-0.log.gz, which is compressed");
+    fleet.write("base/day-1.log.1", "garbage\n");
+    fleet.write("base/day-2.log", "tomorrow\n");
+    logs.expect("day-2.log: tomorrow");
+    assert!(!logs.seen.iter().any(|line| line.contains("garbage")));
+}
+
+#[test]
+fn a_journal_that_fails_is_no_success() {
+    let Some(fleet) = Fleet::start(0) else { return };
+    fleet.write_program("base/journalctl", "case $* in *--since*) echo damaged >&2; exit 4;; *) echo x;; esac");
+    let (code, _, err) = fleet.run(&["logs", "--unit", "shop"]);
+    assert!(code == 1 && err.contains("damaged") && err.contains("exit code 4"), "{err}");
 }

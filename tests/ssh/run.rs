@@ -64,6 +64,7 @@ fn a_lost_connection_and_ctrl_c_are_reported() {
             kill_process(Pid::from_child(&run.child), Signal::INT).unwrap();
         }
         run.expect(expected);
+        run.expect("more bytes");
         assert_eq!(run.child.wait().unwrap().code(), Some(1));
     }
 }
@@ -114,4 +115,19 @@ fn a_shell_opens_on_the_sickest_droplet() {
     pty.keys("echo on $DROPLET; exit 9\n");
     pty.expect("on web002");
     assert_eq!(pty.wait_for_end(), 9);
+}
+
+#[test]
+fn input_reaches_every_droplet_or_nothing_runs() {
+    let Some(fleet) = Fleet::start(1) else { return };
+    let text = "a line\n".repeat(100_000);
+    fleet.write("new.conf", &text);
+    for (flag, code) in [("--yes", 2), ("--stdin", 0)] {
+        let mut command = fleet.command(&["run", flag, "--on", "all", "--", "tee ~/app.conf"]);
+        let output = command.stdin(fs::File::open(fleet.path("new.conf")).unwrap()).output().unwrap();
+        assert_eq!(output.status.code(), Some(code));
+        for file in ["base/app.conf", "web001/app.conf"] {
+            assert!(fs::read_to_string(fleet.path(file)).ok() == (code == 0).then(|| text.clone()));
+        }
+    }
 }

@@ -16,8 +16,8 @@ use crate::cli::{Global, InitArgs, OutputFormat};
 use crate::cloud::digitalocean::{Client, ClientOptions};
 use crate::cloud::{Cloud, CloudError, Window};
 use crate::cluster::{Droplet, DropletSeries, DropletStatus, Observation};
-use crate::config::{self, ClusterConfig, Config, Environment, Flags, Token, example_file};
-use crate::doctor::{Diagnosis, MissingScopes, SCOPES};
+use crate::config::{self, ClusterConfig, Config, Environment, Flags, NewCluster, Token, example_file};
+use crate::doctor::{Diagnosis, MissingScopes, SCOPES, clone_differences};
 use crate::policy::Refusal;
 use crate::program::cluster_flags::ClusterFlags;
 use crate::program::console::{Console, safe};
@@ -135,7 +135,8 @@ pub async fn run(
     let has_agent = has_metrics(&client, &proposal.base).await?;
     // A mistake must be found before anything is created.
     let mut cluster = choices.new_cluster(&proposal, &inventory, max);
-    cluster.ssh_key = only_ssh_key(&client).await;
+    cluster.ssh_key = choices.ssh_key(&client.ssh_keys().await.unwrap_or_default(), console)?;
+    warn_about_clones(&proposal.base, &cluster, console);
     NewFile::new(&path, &cluster, &existing)?;
     let power_off = args.power_off && matches!(proposal.snapshot, Wanted::Missing(_));
     let used_disk = used_disk(&client, &proposal.base).await;
@@ -251,11 +252,15 @@ fn configured(existing: &Config) -> Configured {
     }
 }
 
-/// Returns the account's SSH key, if there is exactly one. A key gives access to all new droplets, so only a person can choose
-/// between several.
-async fn only_ssh_key(client: &Client) -> Option<String> {
-    let mut keys = client.ssh_keys().await.ok()?;
-    keys.pop().filter(|_| keys.is_empty()).map(|key| key.id.to_string())
+/// Says what clones will lack or repeat, before a snapshot is taken.
+fn warn_about_clones(base: &Droplet, cluster: &NewCluster, console: Console) {
+    for Diagnosis { problem, consequence, solution, .. } in clone_differences(base, |tag| *tag == cluster.tag) {
+        console.warn(&safe(&format!("{problem}. {consequence} {solution}"), console.style));
+    }
+    if cluster.ssh_key.is_none() {
+        console
+            .warn("without `clone.ssh_keys`, clones get an expired root password, and `run` and `logs` can fail there");
+    }
 }
 
 /// Returns true if the droplet's metrics agent has sent something recently.

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use crate::cli::{Global, InitArgs};
+use crate::cloud::SshKey;
 use crate::cluster::Image;
 use crate::config::{self, ClusterConfig, Environment, Flags, NewCluster};
 use crate::policy::Policy;
@@ -99,6 +100,19 @@ impl Choices {
 
     fn can_ask(&self, console: Console) -> bool {
         console.can_ask && !self.args.yes
+    }
+
+    /// Returns the ID of the key for new droplets. It gives access to all of them, so only a person can choose between several.
+    pub fn ssh_key(&self, keys: &[SshKey], console: Console) -> Result<Option<String>, Failure> {
+        let mut number = usize::from(keys.len() == 1);
+        if keys.len() > 1 && self.can_ask(console) {
+            console.note("Which SSH key may log in to new droplets as root?");
+            for (number, name) in std::iter::once("none").chain(keys.iter().map(|key| key.name.as_str())).enumerate() {
+                console.note(&safe(&format!("  {number}) {name}"), console.style));
+            }
+            number = ask_number("Number", 0, 0..=keys.len(), console)?;
+        }
+        Ok(number.checked_sub(1).and_then(|index| keys.get(index)).map(|key| key.id.to_string()))
     }
 
     /// Asks for the port of a new load balancer.

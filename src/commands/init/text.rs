@@ -113,7 +113,7 @@ impl SetupPlan {
         let text = || {
             let mut next = Vec::new();
             next.extend((!self.has_agent).then(|| self.agent_warning()));
-            next.extend((!cluster.is_healthy).then(|| self.health_warning(cluster)));
+            next.extend((!cluster.is_healthy).then(|| flags.complete(&self.health_warning(cluster))));
             if self.needs_token {
                 next.push(
                     "Pass the API token to other commands: `export API_TOKEN=…`. The configuration does not contain it"

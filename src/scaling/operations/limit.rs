@@ -2,7 +2,7 @@
 //! scaled: each operation reads the limits again.
 
 use crate::cloud::{ApiRequest, Cloud};
-use crate::cluster::{Observation, TemporaryLimits, plural};
+use crate::cluster::{MAX_MEMBERS_BY_ID, Membership, Observation, TemporaryLimits, plural};
 use crate::policy::{Limits, Refusal, ScalingAction};
 use crate::scaling::plan::{PlanContext, UPGRADE_OTHERS};
 use crate::scaling::result::{Achievement, Done, DropletResult, Stop};
@@ -34,10 +34,15 @@ pub fn plan(limits: Option<TemporaryLimits>, context: &PlanContext<'_>) -> Resul
     observation.require_known_tags()?;
     let base = observation.require_base(spec)?;
     let text = match limits {
-        Some(TemporaryLimits { min, max, .. }) if min > max => return Err(Refusal::ContradictoryLimits { min, max }),
         Some(limits) => {
-            let (min, max, until) = (limits.min, limits.max, policy.schedule.format(limits.until));
-            let droplets = if min == max { plural(max, "droplet") } else { format!("{min} to {max} droplets") };
+            let ((min, max), until) = (limits.or(policy.min, policy.max), policy.schedule.format(limits.until));
+            let droplets = match (limits.min, limits.max) {
+                _ if min > max => return Err(Refusal::ContradictoryLimits { min, max }),
+                (TemporaryLimits::OPEN, _) => format!("at most {}", plural(max, "droplet")),
+                (_, TemporaryLimits::OPEN) => format!("at least {}", plural(min, "droplet")),
+                _ if min == max => plural(max, "droplet"),
+                _ => format!("{min} to {max} droplets"),
+            };
             format!(
                 "Keep {droplets} in cluster {} until {until}, on every machine. Now it is {} to {}.",
                 spec.name, policy.min, policy.max
@@ -57,10 +62,28 @@ pub fn plan(limits: Option<TemporaryLimits>, context: &PlanContext<'_>) -> Resul
         warnings: spending
             .map(|limit| format!("the spending limit of ${limit}/mo still applies"))
             .into_iter()
+            .chain(limits.into_iter().flat_map(|limits| lower_limits(limits.max.max(limits.min), observation)))
             .chain(limits.map(|_| format!("{UPGRADE_OTHERS} may stop scaling under these limits")))
             .collect(),
         ..context.plan_one(Change::Limit(limits), base, text, Vec::new())
     })
+}
+
+/// Warns about what allows fewer droplets than this.
+fn lower_limits(count: usize, observation: &Observation) -> impl Iterator<Item = String> {
+    let needed = count + observation.other_droplets.unwrap_or_default();
+    let account = observation.droplet_limit.filter(|limit| *limit < needed as u64);
+    let balancer = observation
+        .load_balancer
+        .as_ref()
+        .filter(|balancer| balancer.membership == Membership::ById && count > MAX_MEMBERS_BY_ID);
+    let warnings = [
+        account.map(|limit| format!("the account allows only {limit} droplets in total")),
+        balancer.map(|balancer| {
+            format!("{} takes only {MAX_MEMBERS_BY_ID} droplets, unless it selects them by a tag", balancer.name)
+        }),
+    ];
+    warnings.into_iter().flatten()
 }
 
 impl<C: Cloud> Run<C> {
@@ -92,6 +115,6 @@ impl<C: Cloud> Run<C> {
             let Limits { min, max } = self.policy.limits(observation.at);
             return Done::new("the temporary limits", ENDED).and(Some(format!("here: min {min}, max {max}")));
         };
-        Done::new(&format!("min {min}, max {max} until {}", self.policy.schedule.format(until)), SET)
+        Done::new(&format!("{} until {}", Limits { min, max }, self.policy.schedule.format(until)), SET)
     }
 }

@@ -59,7 +59,8 @@ impl LimitsDialog {
             return Ok(Change::Limit(None));
         }
         let count = |text: &str| {
-            let count = text.parse().ok().filter(|count| (1..=1000).contains(count));
+            let open = text.is_empty().then_some(TemporaryLimits::OPEN);
+            let count = text.parse().ok().filter(|count| (1..=1000).contains(count)).or(open);
             count.ok_or_else(|| format!("{text:?} is not a number from 1 to 1000"))
         };
         let (min, max, at) = (count(min)?, count(max)?, context.now);

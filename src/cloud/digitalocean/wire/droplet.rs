@@ -40,6 +40,8 @@ pub struct Droplet {
     networks: Networks,
     #[serde(default, deserialize_with = "optional")]
     features: Vec<String>,
+    #[serde(default, deserialize_with = "optional")]
+    volume_ids: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -82,6 +84,13 @@ struct Size {
     price_monthly: Option<f64>,
 }
 
+/// Such images are public, and have names such as `LEMP on Ubuntu 24.04`.
+fn is_from_marketplace(image: &Value) -> bool {
+    let is_application =
+        image["type"] == "snapshot" || image["name"].as_str().is_some_and(|name| name.contains(" on "));
+    image["type"] == "application" || image["public"] == true && is_application
+}
+
 impl TryFrom<Droplet> for cluster::Droplet {
     type Error = String;
 
@@ -114,6 +123,8 @@ impl TryFrom<Droplet> for cluster::Droplet {
             created_at: wire.created_at,
             size,
             region: wire.region.slug,
+            has_volumes: !wire.volume_ids.is_empty(),
+            is_from_marketplace: is_from_marketplace(&wire.image),
             image: serde_json::from_value::<Image>(wire.image).ok().and_then(|image| image.try_into().ok()),
             vpc: wire.vpc_uuid.filter(|vpc| !vpc.is_empty()),
             tags: wire.tags,

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::lenient::{integer, integers, optional, optional_integer, price, to_integer};
+use super::lenient::{integer, integers, optional, optional_integer, price, to_integer, to_number};
 use crate::cloud::{self, ActionId, ActionStatus, TagSummary};
 use crate::cluster::{self, DropletId, LoadBalancerId, Membership, Price};
 
@@ -35,6 +35,11 @@ pub struct LoadBalancer {
     forwarding_rules: Vec<ForwardingRule>,
     #[serde(default, deserialize_with = "optional")]
     http_idle_timeout_seconds: Option<u64>,
+    #[serde(default, deserialize_with = "optional")]
+    size_unit: Option<u32>,
+    /// Older load balancers have this instead.
+    #[serde(default, deserialize_with = "optional")]
+    size: String,
 }
 
 #[derive(Deserialize)]
@@ -73,6 +78,11 @@ impl TryFrom<LoadBalancer> for cluster::LoadBalancer {
                 .http_idle_timeout_seconds
                 .filter(|seconds| (1..=3600).contains(seconds))
                 .map(std::time::Duration::from_secs),
+            nodes: wire.size_unit.filter(|nodes| *nodes > 0).unwrap_or(match wire.size.as_str() {
+                "lb-large" => 6,
+                "lb-medium" => 3,
+                _ => 1,
+            }),
             id: LoadBalancerId(wire.id),
             name: wire.name,
             status: wire.status,
@@ -236,6 +246,7 @@ impl TryFrom<Tag> for TagSummary {
 
 #[derive(Deserialize)]
 pub struct InvoiceItem {
+    #[serde(default, deserialize_with = "optional")]
     product: String,
     #[serde(default, deserialize_with = "optional_integer")]
     resource_id: Option<u64>,
@@ -243,9 +254,11 @@ pub struct InvoiceItem {
     resource_uuid: Option<String>,
     #[serde(default, deserialize_with = "optional")]
     description: String,
-    #[serde(deserialize_with = "price")]
-    amount: Option<f64>,
-    end_time: Timestamp,
+    /// A credit is negative.
+    #[serde(default)]
+    amount: Value,
+    #[serde(default, deserialize_with = "optional")]
+    end_time: Option<Timestamp>,
 }
 
 impl TryFrom<InvoiceItem> for cluster::InvoiceItem {
@@ -258,7 +271,7 @@ impl TryFrom<InvoiceItem> for cluster::InvoiceItem {
             droplet,
             uuid: wire.resource_uuid,
             description: wire.description,
-            amount: wire.amount.ok_or("the amount is missing")?,
+            amount: to_number(&wire.amount).filter(|amount| amount.is_finite()),
             until: wire.end_time,
         })
     }
@@ -280,5 +293,19 @@ impl TryFrom<Account> for cloud::Account {
     fn try_from(wire: Account) -> Result<Self, String> {
         let team = wire.team.get("uuid").and_then(Value::as_str).map(str::to_owned);
         Ok(Self { id: team.or(wire.uuid), droplet_limit: wire.droplet_limit })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn an_invoice_may_have_credits_and_gaps() {
+        let read = |item| cluster::InvoiceItem::try_from(from_value::<InvoiceItem>(item).unwrap()).unwrap();
+        assert_eq!(read(json!({ "product": "Credits", "amount": "-5.00", "end_time": "" })).amount, Some(-5.0));
+        assert_eq!(read(json!({})).amount, None);
     }
 }

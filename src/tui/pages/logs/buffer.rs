@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use crate::cluster::DropletId;
 use crate::logs::{LogLine, LogOrigin, Severity};
 use crate::text::contains_ignoring_case;
 
@@ -37,7 +38,7 @@ impl LogBuffer {
     /// Lets lines wait for [`Self::show_waiting`].
     pub fn add(&mut self, lines: Vec<LogLine>) {
         self.waiting.extend(lines);
-        self.waiting.drain(..self.waiting.len().saturating_sub(MAX_LINES));
+        trim(&mut self.waiting, |line| line.origin.id);
     }
 
     /// Puts the waiting lines in their places.
@@ -47,7 +48,7 @@ impl LogBuffer {
             let matches = self.filter.matches(&line);
             self.lines.insert(place, (line, matches));
         }
-        self.lines.drain(..self.lines.len().saturating_sub(MAX_LINES));
+        trim(&mut self.lines, |(line, _)| line.origin.id);
     }
 
     /// Returns true if the filter has changed.
@@ -84,5 +85,31 @@ impl LogBuffer {
         let mut counts: Vec<_> = counts.into_values().collect();
         counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
         counts
+    }
+}
+
+/// Drops the oldest lines of the droplets that have the most, so that a flood does not push the others out.
+fn trim<T>(lines: &mut VecDeque<T>, droplet: fn(&T) -> DropletId) {
+    if lines.len() <= MAX_LINES {
+        return;
+    }
+    let mut counts = BTreeMap::<DropletId, usize>::new();
+    let count = |line: &T| *counts.entry(droplet(line)).and_modify(|count| *count += 1).or_default();
+    // Each line with the number of newer ones from its droplet.
+    let ranks: Vec<(usize, usize)> = lines.iter().rev().map(count).zip(0..).collect();
+    let first_dropped = *ranks.clone().select_nth_unstable(MAX_LINES).1;
+    let mut ranks = ranks.into_iter().rev();
+    lines.retain(|_| ranks.next().is_some_and(|rank| rank < first_dropped));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_only_drops_its_own_lines() {
+        let mut lines: VecDeque<usize> = (0..MAX_LINES + 50).collect();
+        trim(&mut lines, |line| DropletId((*line < 2).into()));
+        assert_eq!((lines.len(), lines[1], lines[2]), (MAX_LINES, 1, 52));
     }
 }

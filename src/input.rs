@@ -1,11 +1,11 @@
-//! Decodes files to UTF-8 text while they are read: also UTF-16 and the code page of Windows.
+//! Decodes files to UTF-8 text while they are read: also UTF-16 and the code page of Windows. Limits protect against endless ones.
 
-use std::io::{Cursor, Read};
+use std::fs::File;
+use std::io::{self, Cursor, Read};
+use std::path::Path;
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use encoding_rs_io::DecodeReaderBytesBuilder;
-
-use super::options::TraceError;
 
 /// How much of a file is read to find out its format.
 const HEAD_BYTES: u64 = 64 * 1024;
@@ -18,7 +18,7 @@ pub struct Text<R> {
     pub reader: R,
 }
 
-pub fn decode(mut input: impl Read) -> Result<Text<impl Read>, TraceError> {
+pub fn decode(mut input: impl Read) -> io::Result<Text<impl Read>> {
     let mut bytes = Vec::new();
     input.by_ref().take(HEAD_BYTES).read_to_end(&mut bytes)?;
     let encoding = detect_encoding(&bytes);
@@ -27,7 +27,7 @@ pub fn decode(mut input: impl Read) -> Result<Text<impl Read>, TraceError> {
     let mut head = Vec::new();
     reader.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
     if head.contains(&0) {
-        return Err(TraceError::new(
+        return Err(io::Error::other(
             "this is not a text file. Save a spreadsheet as CSV, and unpack a compressed file",
         ));
     }
@@ -44,6 +44,41 @@ fn detect_encoding(head: &[u8]) -> &'static Encoding {
         [low, 0, ..] if *low != 0 => UTF_16LE,
         _ if std::str::from_utf8(head).map_or_else(is_cut, |_| true) => UTF_8,
         _ => WINDOWS_1252,
+    }
+}
+
+/// Reads a file that a person has written, of 1 MiB at most.
+pub fn read_small_file(path: &Path) -> io::Result<String> {
+    io::read_to_string(decode(LimitedReader::new(File::open(path)?, 1, 1))?.reader)
+}
+
+/// Fails when its input, or a line of it, gets too long.
+pub struct LimitedReader<R> {
+    input: R,
+    max_mib: usize,
+    max_line_mib: usize,
+    bytes: usize,
+    line_bytes: usize,
+}
+
+impl<R> LimitedReader<R> {
+    pub fn new(input: R, max_mib: usize, max_line_mib: usize) -> Self {
+        Self { input, max_mib, max_line_mib, bytes: 0, line_bytes: 0 }
+    }
+}
+
+impl<R: Read> Read for LimitedReader<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.input.read(buffer)?;
+        let after_end = buffer[..count].iter().rev().position(|byte| b"\r\n".contains(byte));
+        (self.bytes, self.line_bytes) =
+            (self.bytes.saturating_add(count), after_end.unwrap_or(self.line_bytes + count));
+        for (what, bytes, mib) in [("it", self.bytes, self.max_mib), ("a line", self.line_bytes, self.max_line_mib)] {
+            if bytes.div_ceil(1 << 20) > mib {
+                return Err(io::Error::other(format!("{what} is larger than {mib} MiB")));
+            }
+        }
+        Ok(count)
     }
 }
 

@@ -1,0 +1,131 @@
+//! How programs write times, levels and HTTP statuses. Each row is a pattern and an example, which the tests read.
+
+use std::borrow::Cow;
+use std::sync::{LazyLock, OnceLock};
+
+use regex::bytes::{Captures, Regex, RegexBuilder};
+
+/// Time stamps. Each example means 5 December 2026, 04:12:45.
+pub static TIMES: Formats = Formats::new(&[
+    (r"\b(?<year>\d{4})[-/](?<month>\d\d)[-/](?<day>\d\d)(?:[T _]| - ){clock}", "2026/12/05 - 04:12:45"),
+    (r"\b(?<day>\d\d?)[-/ ]{month}[-/ ](?<year>\d{4})[: ]{clock}", "05/Dec/2026:04:12:45"),
+    (r"\b(?<month>\d\d?)(?<any_order>[-/])(?<day>\d\d?)[-/](?<year>\d{4}),? {clock}", "12/05/2026, 4:12:45 AM"),
+    (r"\b(?<day>\d\d?)\.(?<month>\d\d?)\.(?<year>\d{4}),? {clock}", "5.12.2026, 04:12:45"),
+    (r"\b{month} (?<day>\d\d?),? (?<year>\d{4}),? {clock}", "Dec 05, 2026 4:12:45 AM"),
+    (r"\b{month} +(?<day>\d\d?) {clock}(?: (?<year>20\d\d)\b)?", "Dec  5 04:12:45"),
+    (r"\b[IWEF](?<month>\d\d)(?<day>\d\d) {clock}", "E1205 04:12:45"),
+]);
+
+/// What can stand before a line's own time stamp. After anything else, a time is a part of the message.
+pub static BEFORE_TIME: Formats = Formats::new(&[
+    (r"^(?:\S+ +\| )?(?:(?:\[[^\]]*\]|[\d.:,<>|#-]|\b(?:[A-Z]|{LEVEL})\b)\s*)*\[?{weekday}$", "shop-1  | I, ["),
+    (r"^(?:\S+ +)+- (?:\S+ )?\[{weekday}$", "shop.example 2001:db8::7 - ada ["),
+    (r"bytes\} \[{weekday}$", "[pid: 7] 192.0.2.1 () {30 vars in 500 bytes} [Sat "),
+    (r"Started [A-Z]+ \S+ for \S+ at $", r#"Started GET "/" for 192.0.2.1 at "#),
+]);
+
+/// The names of the time in JSON and in `key=value` lines.
+pub static TIME_KEYS: Formats = Formats::new(&[
+    (
+        r#""(?i:@?t|ts|time|@?timestamp|time_local|time_iso8601|asctime|datetime|\$date)": ?"?"#,
+        r#"{"pid":7,"datetime":""#,
+    ),
+    (r#"^(?:\S+ +\| )?(?:\w+=(?:"[^"]*"|\S*) )*?(?:t|ts|time|timestamp)="?"#, r#"msg="a b" time=""#),
+]);
+
+/// Stated levels. The first one in a line counts. Each example is a warning.
+pub static LEVELS: Formats = Formats::new(&[
+    (r#"^(?:[^"]*?[^\w/"=?-])??({LEVEL})\b"#, "error-mailer WRN sending failed"),
+    (r#"^[^"]*?[\[<](?:\w*:)?((?i:{LEVEL})) *[\]>]"#, "[ssl:warn] handshake failed"),
+    (r#"^(?:\S+ +\| )?(?:[^\s"]*[\d\]][^\s"]*\s+)*((?i:{LEVEL}))[:\t]"#, "0|shop | warn: got ERROR"),
+    (r"PHP (Notice|Deprecated|Warning|Fatal)", "PHP Warning: fopen failed"),
+    (
+        r#""(?i:(?:log\.?)?level(?:_?name)?|lvl|severity|@l)\\?": ?\\?"?((?i:{LEVEL})|\d+)\b"#,
+        r#"{"msg":"ERROR","level":40}"#,
+    ),
+    (r#"\b(?:level|lvl|severity|at)=\\?"?((?i:{LEVEL}))\b"#, r#"error="failed" level=warn"#),
+    (r#""s":"([IWEF])""#, r#"{"s":"W","msg":"failed"}"#),
+    (r"\b([IWEF])\d{4} \d\d:", "W1205 04:12:45 failed"),
+]);
+
+/// The statuses of responses. Each example has 503.
+pub static STATUSES: Formats = Formats::new(&[
+    (r#"HTTP/[\d.]+\\?"? ([1-5]\d\d)\b"#, r#""GET / HTTP/2.0" 503 200"#),
+    (
+        r"\b(?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) /\S* (?:[-=]>? )?([1-5]\d\d)(?:$|[ ,][^m])",
+        "PUT /cart 503 200 ms",
+    ),
+    (r"Completed ([1-5]\d\d) [A-Z]", "INFO Completed 503 Service Unavailable"),
+    (r"(?:Sent|responded| -) ([1-5]\d\d) (?:\d+B )?in \d", "[info] Sent 503 in 2ms"),
+    (r"\| +([1-5]\d\d) +\| +[\d.]+\S*s +\|", "[GIN] | 503 | 2ms | GET"),
+    (r" (?:-?\d+/){4}\+?\d+ ([1-5]\d\d) ", "www app/a 0/0/-1/-1/2 503 200"),
+    (
+        r#"[\s".](?i:(?:downstream|http_?)?status(?:_?code)?)\\?"?[:=] ?\\?"?([1-5]\d\d)\b"#,
+        r#"{"res":{"statusCode":503}}"#,
+    ),
+]);
+
+/// The names of levels that are no problem, a warning, and an error.
+pub const LEVEL_NAMES: [&str; 3] = [
+    "INFO|INFORMATION|INF|DEBUG|DBG|DBUG|TRC|NOTICE|NOTE|LOG|VERBOSE",
+    "WARN|WARNING|WRN",
+    "ERROR|ERR|ERRO|EROR|FAIL|SEVERE|FATAL|FATA|FTL|CRIT|CRITICAL|ALERT|EMERG|EMERGENCY|PANIC|DPANIC",
+];
+
+pub const MONTHS: &str = "Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec";
+const WEEKDAY: &str = "(?:(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? )?";
+const CLOCK: &str = r"(?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d+))?)?(?:(?: |\xE2\x80\xAF)(?<half>[AP])M\b)?";
+
+/// A table of patterns, which are compiled at their first use.
+pub struct Formats {
+    rows: &'static [(&'static str, &'static str)],
+    compiled: OnceLock<Vec<Regex>>,
+}
+
+impl Formats {
+    const fn new(rows: &'static [(&str, &str)]) -> Self {
+        Self { rows, compiled: OnceLock::new() }
+    }
+
+    /// Returns the first match of each pattern.
+    pub fn find<'a>(&'a self, text: &'a str) -> impl Iterator<Item = Captures<'a>> {
+        let patterns = self.compiled.get_or_init(|| self.rows.iter().map(|(pattern, _)| compile(pattern)).collect());
+        patterns
+            .iter()
+            .filter(|pattern| pattern.is_match(text.as_bytes()))
+            .filter_map(|pattern| pattern.captures(text.as_bytes()))
+    }
+
+    /// Returns the earliest group that a pattern captures, and its position.
+    pub fn first<'a>(&'a self, text: &'a str) -> Option<(usize, &'a str)> {
+        let groups = self.find(text).filter_map(|found| found.get(1));
+        groups.filter_map(|group| Some((group.start(), text.get(group.range())?))).min()
+    }
+
+    #[cfg(test)]
+    pub fn examples(&self) -> impl Iterator<Item = &str> {
+        self.rows.iter().map(|(pattern, example)| {
+            assert!(compile(pattern).is_match(example.as_bytes()), "{example}");
+            *example
+        })
+    }
+}
+
+#[expect(clippy::expect_used, reason = "the patterns are constants, and tests compile each of them")]
+fn compile(pattern: &str) -> Regex {
+    let pattern = pattern
+        .replace("{clock}", CLOCK)
+        .replace("{weekday}", WEEKDAY)
+        .replace("{month}", &format!("(?<month>{MONTHS})"))
+        .replace("{LEVEL}", &LEVEL_NAMES.join("|"));
+    RegexBuilder::new(&pattern).unicode(false).build().expect("a valid pattern")
+}
+
+/// Removes colour codes, also as JSON writes them.
+pub fn without_colors(text: &str) -> Cow<'_, str> {
+    static COLOR: LazyLock<Regex> = LazyLock::new(|| compile(r"(?:\x1b|\\u001b)\[[\d;]*m"));
+    match COLOR.replace_all(text.as_bytes(), b"") {
+        Cow::Borrowed(_) => text.into(),
+        Cow::Owned(bytes) => String::from_utf8_lossy(&bytes).into_owned().into(),
+    }
+}
