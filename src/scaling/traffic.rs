@@ -48,6 +48,8 @@ impl<C: Cloud> DropletWork<'_, C> {
         let timing = &self.run.spec.timing;
         let others = observation.serving().map(|member| &member.droplet).filter(|other| other.id != droplet.id);
         let droplets: Vec<&Droplet> = others.chain([droplet]).collect();
+        // If even the serving droplets have no results, none will come. A release needs one, and waits all the same.
+        let may_give_up = droplets.len() > 1 && observation.releasing.is_none();
         let mut responses_without_health = 0_u32;
         // A result from before a command says nothing about the droplet after it.
         let returned_at =
@@ -62,7 +64,7 @@ impl<C: Cloud> DropletWork<'_, C> {
                 |response| {
                     let health_by_droplet = response?;
                     responses_without_health =
-                        if health_by_droplet.is_empty() { responses_without_health + 1 } else { 0 };
+                        if may_give_up && health_by_droplet.is_empty() { responses_without_health + 1 } else { 0 };
                     let checked = health_by_droplet.get(&droplet.id).filter(|checked| Some(checked.at) > returned_at);
                     last_health = checked.map_or(Health::Unknown, |checked| checked.health);
                     let is_known =

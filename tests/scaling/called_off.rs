@@ -113,3 +113,17 @@ async fn a_clone_that_was_shut_down_is_not_attached_again() {
     });
     goes_on_leaving(&bench, &tag).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_had_left_returns_if_nothing_else_serves() {
+    let bench = Bench::new("");
+    bench.by_hand("web001", |world, id| {
+        let tag = pending(10).draining();
+        world.create_tag(&tag).unwrap();
+        world.tag_droplet(&tag, id).unwrap();
+        world.detach_by_hand(id);
+    });
+    bench.by_hand(&bench.spec.base_droplet, World::power_off);
+    let recovery = bench.run(Change::Recover).await;
+    assert!(bench.clones().first().is_some_and(|clone| clone.attached && clone.status == "active"), "{recovery:#?}");
+}

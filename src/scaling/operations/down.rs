@@ -371,10 +371,25 @@ impl<C: Cloud> DropletWork<'_, C> {
         }
         // The droplet may have been changed manually while it drained.
         let Some(droplet) = self.check_removable(clone).await? else { return Ok(()) };
+        if place.had_left && self.run.is_recovery() {
+            self.check_last_resort(clone, &droplet).await.inspect_err(|_| *has_detached = true)?;
+        }
         if droplet.status != DropletStatus::Off {
             self.shut_down(clone).await?;
         }
         self.delete(clone, balancer).await
+    }
+
+    /// Refuses if nothing serves by now, and a clone that an earlier operation has detached still could.
+    async fn check_last_resort(&self, clone: &TaggedClone, droplet: &Droplet) -> Result<(), Stop> {
+        if droplet.status != DropletStatus::Active || droplet.pending().is_some() {
+            return Ok(());
+        }
+        let observation = self.read_cluster().await?;
+        if observation.serving().next().is_none() && !self.was_shut_down(clone).await {
+            return Err(Refusal::AtMinimum { min: self.run.policy.in_force(&observation).min }.into());
+        }
+        Ok(())
     }
 
     /// An earlier operation may have detached the clone already, so that its connections had time to end.

@@ -344,8 +344,12 @@ impl Checker {
         let bad = release
             .filter(|release| is_running && release.state == ReleaseState::Rejected)
             .map(|release| release.other.image);
-        let others = || checked.iter().filter(|d| Some(d.image) != bad);
-        let is_explained = others().filter(|d| !d.answers).count() * 2 <= others().count();
+        let is_bad = |d: &Seen| Some(d.image) == bad && d.tags.contains(&self.spec.ownership_tag());
+        // A rejected droplet that has replaced none yet may always leave again.
+        let is_additional = |d: &Seen| is_bad(d) && d.tags.iter().any(|tag| parse_replaces(tag).is_some());
+        let others = || checked.iter().filter(|d| !is_bad(d));
+        let is_explained =
+            before.values().any(is_additional) || others().filter(|d| !d.answers).count() * 2 <= others().count();
         (failing * 2 > checked.len() && !is_explained && self.is_health_known(now))
             .then(|| format!("a removal starts while {failing} of {} droplets fail", checked.len()))
     }

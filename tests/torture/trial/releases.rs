@@ -34,9 +34,10 @@ impl Trial {
             sleep(Duration::from_secs(120)).await;
             let mut machine = helper.controller(Arc::clone(&nonces));
             let Ok(seen) = machine.read_for_release().await else { continue };
-            // Like `status`, which knows only this cluster and the configuration of the other machines.
+            // Like `status`, which knows only this cluster.
             let shown = Observation { other_droplets: None, ..seen.clone() };
-            let progress = ReleaseProgress::new(&shown, &self.plan.spec, &self.plan.policy.in_force(&seen));
+            let policy = lock(&self.checker).configured.in_force(&seen);
+            let progress = ReleaseProgress::new(&shown, &self.plan.spec, &policy);
             lock(&self.checker).note(&self.clock, &progress.text);
             if let NextStep::Blocked(blockage) = progress.step {
                 lock(&self.checker).tally.freed += 1;
