@@ -845,7 +845,7 @@ fn a_part_that_cannot_be_read_does_not_void_the_rest() {
     api.world.with(|world| {
         world.inject(
             move |call| if is_broken(&call.path) { ApiFault::Error(ApiError::new(422, "no")) } else { ApiFault::None },
-        )
+        );
     });
     assert_eq!(run(&api.url, &["cost"]).1["is_complete"], false);
     assert!(run(&api.url, &["history", "--since", "1 hour ago"]).1.to_string().contains("elsewhere"));

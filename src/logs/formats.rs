@@ -7,7 +7,7 @@ use regex::bytes::{Captures, Regex, RegexBuilder};
 
 /// Time stamps. Each example means 5 December 2026, 04:12:45.
 pub static TIMES: Formats = Formats::new(&[
-    (r"\b(?<year>\d{4})[-/](?<month>\d\d)[-/](?<day>\d\d)(?:[T _]| - ){clock}", "2026/12/05 - 04:12:45"),
+    (r"\b(?<year>\d{4})[-/](?<month>\d\d)[-/](?<day>\d\d)(?:[T_]| {1,2}| - ){clock}", "2026/12/05 - 04:12:45"),
     (r"\b(?<day>\d\d?)[-/ ]{month}[-/ ](?<year>\d{4})[: ]{clock}", "05/Dec/2026:04:12:45"),
     (r"\b(?<month>\d\d?)(?<any_order>[-/])(?<day>\d\d?)[-/](?<year>\d{4}),? {clock}", "12/05/2026, 4:12:45 AM"),
     (r"\b(?<day>\d\d?)\.(?<month>\d\d?)\.(?<year>\d{4}),? {clock}", "5.12.2026, 04:12:45"),
@@ -20,17 +20,19 @@ pub static TIMES: Formats = Formats::new(&[
 pub static BEFORE_TIME: Formats = Formats::new(&[
     (r"^(?:\S+ +\| )?(?:(?:\[[^\]]*\]|[\d.:,<>|#-]|\b(?:[A-Z]|{LEVEL})\b)\s*)*\[?{weekday}$", "shop-1  | I, ["),
     (r"^(?:\S+ +)+- (?:\S+ )?\[{weekday}$", "shop.example 2001:db8::7 - ada ["),
+    (r"^[a-z][a-z\d.\[\]-]*:? $", "app[web.1]: "),
     (r"bytes\} \[{weekday}$", "[pid: 7] 192.0.2.1 () {30 vars in 500 bytes} [Sat "),
     (r"Started [A-Z]+ \S+ for \S+ at $", r#"Started GET "/" for 192.0.2.1 at "#),
 ]);
 
-/// The names of the time in JSON and in `key=value` lines.
+/// The names of the time in JSON and in `key=value` lines, the most certain first.
 pub static TIME_KEYS: Formats = Formats::new(&[
     (
         r#""(?i:@?t|ts|time|@?timestamp|time_local|time_iso8601|asctime|datetime|\$date)": ?"?"#,
         r#"{"pid":7,"datetime":""#,
     ),
     (r#"^(?:\S+ +\| )?(?:\w+=(?:"[^"]*"|\S*) )*?(?:t|ts|time|timestamp)="?"#, r#"msg="a b" time=""#),
+    (r#""(?:date|StartUTC|start_time|logged_at|msec)": ?"?"#, r#"{"msg":"a \" {","date":""#),
 ]);
 
 /// Stated levels. The first one in a line counts. Each example is a warning.

@@ -135,7 +135,9 @@ impl LineParser {
         let shift_s =
             ahead_s(self.zone)?.checked_add(WRITE_DELAY_S)?.div_euclid(ZONE_STEP_S).checked_mul(ZONE_STEP_S)?;
         let zone = Offset::from_seconds(self.zone.seconds().checked_add(shift_s.try_into().ok()?)?).ok()?;
-        (shift_s != 0 && zone.seconds().abs() <= 14 * 3600 && ahead_s(zone)?.abs() <= WRITE_DELAY_S).then_some(zone)
+        let (hours, minutes) = (zone.seconds() / 3600, zone.seconds() / 60 % 60);
+        let exists = if minutes == 0 { (-11..=14).contains(&hours) } else { matches!(hours, -3 | -2 | 3..=6 | 9 | 10) };
+        (shift_s != 0 && exists && ahead_s(zone)?.abs() <= WRITE_DELAY_S).then_some(zone)
     }
 
     fn parse_journal(&self, text: &str) -> Option<Vec<LogLine>> {

@@ -21,17 +21,41 @@ pub fn split_time(line: &str, now: Timestamp, zone: Offset) -> Option<(Timestamp
 /// Finds the time of a record in JSON or `key=value`. Objects inside a record or a message have other times.
 fn find_named_time(line: &str, now: Timestamp, zone: Offset) -> Option<Timestamp> {
     let is_record = line.split_once('{').is_some_and(|(before, _)| BEFORE_TIME.find(before).next().is_some());
-    let (mut rest, mut depth) = (line, 0);
+    let (mut rest, mut nesting) = (line, Nesting::default());
     loop {
         let (key, value) = rest.split_at_checked(TIME_KEYS.find(rest).next()?.get(0)?.end())?;
-        depth = (depth + key.matches('{').count()).saturating_sub(key.matches('}').count());
-        if depth == 0 || is_record && (depth == 1 || key.ends_with(r#"{"$date":""#)) {
+        let depth = nesting.depth_after(key);
+        let is_pair = depth == 0 && key.trim_end_matches('"').ends_with('=');
+        if is_pair || is_record && (depth == 1 || key.ends_with(r#"{"$date":""#)) {
             let text = value.split('"').next()?;
             if let Some(at) = parse_unix(text).or_else(|| Some(find_time(text, now, zone)?.0)) {
                 return Some(at);
             }
         }
         rest = Some(value).filter(|_| is_record && depth > 0)?;
+    }
+}
+
+/// A position in JSON.
+#[derive(Default)]
+struct Nesting {
+    depth: usize,
+    is_in_string: bool,
+}
+
+impl Nesting {
+    fn depth_after(&mut self, text: &str) -> usize {
+        let mut bytes = text.bytes();
+        while let Some(byte) = bytes.next() {
+            match (byte, self.is_in_string) {
+                (b'\\', true) => _ = bytes.next(),
+                (b'"', _) => self.is_in_string = !self.is_in_string,
+                (b'{', false) => self.depth += 1,
+                (b'}', false) => self.depth = self.depth.saturating_sub(1),
+                _ => {}
+            }
+        }
+        self.depth
     }
 }
 
@@ -123,6 +147,7 @@ mod tests {
             "AND due < '",
             r#"bad order {"time":""#,
             r#"{"order":{"time":""#,
+            r#"  "time": ""#,
             "bad time=",
         ] {
             assert_eq!(split(&format!("{start}2020-01-01 00:00:00")), None, "{start}");

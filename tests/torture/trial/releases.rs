@@ -34,9 +34,9 @@ impl Trial {
             sleep(Duration::from_secs(120)).await;
             let mut machine = helper.controller(Arc::clone(&nonces));
             let Ok(seen) = machine.read_for_release().await else { continue };
-            // Like `status`, which knows only this cluster.
+            // Like `status`, which knows only this cluster and the configuration of the other machines.
             let shown = Observation { other_droplets: None, ..seen.clone() };
-            let policy = lock(&self.checker).configured.in_force(&seen);
+            let policy = self.plan.policy.in_force(&seen);
             let progress = ReleaseProgress::new(&shown, &self.plan.spec, &policy);
             lock(&self.checker).note(&self.clock, &progress.text);
             if let NextStep::Blocked(blockage) = progress.step {
@@ -190,6 +190,9 @@ impl Living {
         say(&format!("{:?}", end.result));
         if let (Err(ReleaseError::Refused(refusal)), HELPER) = (&end.result, caller) {
             self.raise_limit(refusal, false);
+        }
+        if matches!((&end.result, caller), (Err(ReleaseError::Blocked(why)), HELPER) if why.contains("droplet limit")) {
+            world.with(|world| world.set_droplet_limit(100));
         }
         lock(&checker).tally.released += u64::from(end.result.is_ok());
         Some(())
