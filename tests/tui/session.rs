@@ -178,9 +178,11 @@ fn ctrl_z_does_nothing_without_a_shell() {
 #[test]
 fn confirmed_changes_reach_the_worker() {
     let (mut pty, journal) = start(Role::Calm);
-    // Enter cancels, and `y` only confirms what has been drawn.
-    pty.keys("u\r");
-    pty.keys("uy");
+    pty.keys("u");
+    pty.expect("Add clone web004");
+    pty.keys("\r");
+    pty.wait_for("the cancellation", |pty| !pty.text().contains("Add clone web004"));
+    pty.keys("u");
     pty.expect("Add clone web004");
     assert!(lines(&journal).is_empty());
     pty.keys("y");
