@@ -572,9 +572,10 @@ fn interval(text: &str) -> Result<Duration, String> {
 pub(crate) const LONGEST_PAUSE: Duration = Duration::from_secs(30 * 86_400);
 
 fn pause_time(text: &str) -> Result<Moment, String> {
+    // `pause 02:00:00` means two hours.
     match Moment::parse(text)? {
-        Moment::After(_) => duration_within(text, Duration::from_secs(60), LONGEST_PAUSE).map(Moment::After),
-        moment => Ok(moment),
+        moment if parse_duration(text).is_err() && !matches!(moment, Moment::After(_)) => Ok(moment),
+        _ => duration_within(text, Duration::from_secs(60), LONGEST_PAUSE).map(Moment::After),
     }
 }
 

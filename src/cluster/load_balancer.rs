@@ -88,7 +88,7 @@ pub struct LoadBalancer {
     /// How long it lets a request take, if known.
     #[serde(skip)]
     pub request_timeout: Option<std::time::Duration>,
-    /// The number of its nodes, each of which is billed.
+    /// The number of nodes. The price is per node.
     pub nodes: u32,
     /// Its droplets, also if they are selected by tag.
     pub members: Vec<DropletId>,

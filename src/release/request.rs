@@ -130,7 +130,7 @@ impl Deployment {
         (is_undecided && Rollout::running(&after, spec, policy)?.must_retire_base()).then_some(retiring)
     }
 
-    /// The version that is asked for.
+    /// The requested version.
     #[must_use]
     pub fn version(&self) -> &Version {
         self.release.target()
