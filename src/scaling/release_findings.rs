@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use super::{FindingKind, Level};
-use crate::cluster::{ClusterSpec, Observation, Role, elapsed, format_time_left};
+use crate::cluster::{Backoff, ClusterSpec, FailureClass, Observation, Role, elapsed, format_time_left};
 use crate::policy::{Limits, Policy};
-use crate::release::{Blockage, NextStep, Rollout, deploy_command, next_step};
+use crate::release::{Blockage, Deployment, NextStep, Rollout, deploy_command, next_step};
+
+/// After this many unhealthy clones in a row, their version is the suspect.
+const SUSPICIOUS_FAILURES: u32 = 3;
 
 /// A problem with a release, or with state that the base droplet has lost.
 #[derive(Debug, Clone, PartialEq)]
@@ -14,6 +17,7 @@ pub enum ReleaseFinding {
     Blocked(Blockage),
     BaseServesRejected { base: String, version: String, command: String },
     NotServed { version: String, command: String },
+    ClonesFail { version: String, command: &'static str },
     TagsLost,
     VersionLost { version: String, command: String, configured: Option<String> },
     PauseLost { remaining: Duration },
@@ -32,7 +36,12 @@ pub(super) fn check(observation: &Observation, spec: &ClusterSpec, policy: &Poli
         let new = clones().filter(|clone| rollout.has_target(clone)).count();
         FindingKind::Releasing { snapshot: observation.version_name(rollout.target()), new, all: clones().count() }
     });
-    step.into_iter().chain(check_lost(observation)).map(FindingKind::Release).chain(running).collect()
+    step.into_iter()
+        .chain(check_new_clones(observation, spec))
+        .chain(check_lost(observation))
+        .map(FindingKind::Release)
+        .chain(running)
+        .collect()
 }
 
 /// Checks what users get from a base droplet with another version.
@@ -51,6 +60,26 @@ pub(super) fn check_served(observation: &Observation, spec: &ClusterSpec) -> Opt
         .kept_clone(spec)
         .is_none()
         .then(|| ReleaseFinding::NotServed { version: observation.image_name(in_use), command })
+}
+
+/// Finds an accepted version whose clones do not work. Scaling keeps trying, because the cause may be elsewhere, such as a database.
+fn check_new_clones(observation: &Observation, spec: &ClusterSpec) -> Option<ReleaseFinding> {
+    let release = observation.release.as_ref().filter(|_| observation.releasing.is_none())?;
+    let backoff = observation.backoffs.last()?;
+    let is_recent = elapsed(backoff.until, observation.at) <= spec.timing.longest_operation();
+    let has_newer_clone = observation.serving().any(|member| {
+        let attempt = Backoff::after(backoff.class, backoff.failures, member.droplet.created_at, &spec.timing);
+        member.role == Role::Clone && attempt.until > backoff.until
+    });
+    if backoff.class != FailureClass::Health || backoff.failures < SUSPICIOUS_FAILURES || !is_recent || has_newer_clone
+    {
+        return None;
+    }
+    let previous = observation.previous_version().filter(|previous| previous.image != release.in_use.image);
+    let can_undo =
+        previous.and_then(|previous| observation.image(previous.image)).and(Deployment::undo(observation)).is_some();
+    let command = if can_undo { "dropscale deploy --undo" } else { "dropscale deploy" };
+    Some(ReleaseFinding::ClonesFail { version: observation.version_name(&release.in_use), command })
 }
 
 fn check_lost(observation: &Observation) -> impl Iterator<Item = ReleaseFinding> {
@@ -77,7 +106,9 @@ fn check_lost(observation: &Observation) -> impl Iterator<Item = ReleaseFinding>
 impl ReleaseFinding {
     pub(super) fn level(&self) -> Level {
         match self {
-            Self::Blocked(_) | Self::BaseServesRejected { .. } | Self::VersionLost { .. } => Level::Error,
+            Self::Blocked(_) | Self::BaseServesRejected { .. } | Self::ClonesFail { .. } | Self::VersionLost { .. } => {
+                Level::Error
+            }
             _ => Level::Warning,
         }
     }
@@ -89,6 +120,7 @@ impl ReleaseFinding {
                 format!("{base} still serves {version}, which was rejected")
             }
             Self::NotServed { version, .. } => format!("no droplet serves {version}, the version in use"),
+            Self::ClonesFail { version, .. } => format!("new clones of {version} keep failing the health check"),
             Self::TagsLost => "the base droplet has lost the tags of the release".to_owned(),
             Self::VersionLost { version, .. } => {
                 format!("the base droplet has lost the release of {version}, and no clone runs it")
@@ -105,6 +137,7 @@ impl ReleaseFinding {
             Self::Blocked(_) => "Droplets may run different versions until it ends.",
             Self::BaseServesRejected { .. } => "Its share of the requests may fail.",
             Self::NotServed { .. } => "Users get the version of the base droplet.",
+            Self::ClonesFail { .. } => "The cluster cannot grow. Each of them is removed again.",
             Self::VersionLost { .. } => "New droplets run the configured snapshot.",
             _ => "Terraform removes tags unless the droplet has `ignore_changes = [tags]`.",
         }
@@ -117,6 +150,7 @@ impl ReleaseFinding {
                 format!("correct it and run `dropscale deploy`, or replace it with `{command} --retire-base`")
             }
             Self::NotServed { command, .. } => format!("add a clone with `{command}`"),
+            Self::ClonesFail { command, .. } => format!("if the snapshot is the cause, replace it with `{command}`"),
             Self::TagsLost => "the next operation puts them back, and so does `dropscale doctor --fix`".to_owned(),
             Self::VersionLost { command, configured, .. } => {
                 let keep = configured.as_ref().map(|command| format!(", or keep the configured one with `{command}`"));

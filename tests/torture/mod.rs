@@ -45,3 +45,9 @@ fn a_seed_tells_everything_that_happens() {
         assert_eq!(once, trial::run(seed, false).unwrap());
     }
 }
+
+/// A person repairs the trial droplet of a snapshot that does not work, so that it is accepted.
+#[test]
+fn an_accepted_version_whose_clones_fail_names_the_way_out() {
+    trial::run(8536, false).unwrap_or_else(|broken| panic!("{broken}"));
+}

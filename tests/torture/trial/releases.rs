@@ -9,7 +9,7 @@ use dropscale::cli::{Cli, CliCommand};
 use dropscale::cluster::{Lock, Observation, Pause, TemporaryLimits};
 use dropscale::policy::Refusal;
 use dropscale::release::{Blockage, NextStep, ReleaseProgress};
-use dropscale::scaling::{Change, Deployment, Operation, Selection};
+use dropscale::scaling::{Change, Deployment, FindingKind, Operation, ReleaseFinding, Selection, findings};
 use dropscale::simulator::{Flaw, SimulatedCloud, World};
 use dropscale::worker::{Controller, ReleaseError};
 use tokio::time::sleep;
@@ -42,6 +42,11 @@ impl Trial {
             if let NextStep::Blocked(blockage) = progress.step {
                 lock(&self.checker).tally.freed += 1;
                 Box::pin(helper.free(&blockage, &seen, &mut machine)).await;
+            }
+            for finding in findings(&shown, &self.plan.spec, &policy) {
+                if let FindingKind::Release(ReleaseFinding::ClonesFail { command, .. }) = finding.kind {
+                    Box::pin(helper.command(command, &seen, &mut machine)).await;
+                }
             }
         }
     }
