@@ -592,6 +592,11 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_pause_with_seconds_is_a_duration() {
+        assert_eq!(pause_time("02:00:00"), Ok(Moment::After(Duration::from_secs(7200))));
+    }
+
+    #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
     }

@@ -93,7 +93,7 @@ pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> Config {
                 "webhook".to_owned(),
                 "https://example.com/alerts".into(),
             )]))])),
-            "Who is notified while `dropscale auto --watch` runs, and of which `events`. docs/production.md explains it.",
+            "The receivers of notifications from `dropscale auto --watch`, each with its `events`. docs/production.md explains it.",
         ),
         columns: input.read(
             &TOP,

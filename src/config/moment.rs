@@ -31,9 +31,12 @@ impl Moment {
         parse_date(text).or_else(|| parse_time_of_day(text).map(Self::TimeOfDay)).or_else(duration).ok_or_else(examples)
     }
 
-    /// Like [`Self::parse`], and also `1 hour ago`.
+    /// Like [`Self::parse`], and also `1 hour ago`. Here `01:00:00` is a duration.
     pub(crate) fn parse_past(text: &str) -> Result<Self, String> {
-        text.trim().strip_suffix(" ago").map_or_else(|| Self::parse(text), |time| parse_duration(time).map(Self::After))
+        match text.trim().strip_suffix(" ago") {
+            Some(time) => parse_duration(time).map(Self::After),
+            None => parse_duration(text).map(Self::After).or_else(|_| Self::parse(text)),
+        }
     }
 
     /// Returns the time, unless it is out of range.
@@ -68,8 +71,8 @@ fn days_around(now: Timestamp, time: Time, zone: &TimeZone) -> impl DoubleEndedI
 
 /// Parses a date with or without a time. Without a time, it is the start of the day.
 fn parse_date(text: &str) -> Option<Moment> {
-    if let Ok(zoned) = text.parse::<ZonedDateTime>() {
-        return Some(Moment::Exact(zoned.timestamp()));
+    if let Ok(at) = text.parse::<ZonedDateTime>().map(|zoned| zoned.timestamp()).or_else(|_| text.parse()) {
+        return Some(Moment::Exact(at));
     }
     // Our own messages start with the weekday.
     let text = text
@@ -104,6 +107,12 @@ pub(super) fn parse_date_time(text: &str, zone: &TimeZone) -> Option<DateTime> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_forms_of_released_versions_keep_their_meaning() {
+        assert_eq!(Moment::parse_past("01:00:00"), Ok(Moment::After(Duration::from_secs(3600))));
+        assert_eq!(Moment::parse("20261228T06:00-00"), Ok(Moment::Exact("2026-12-28T06:00Z".parse().unwrap())));
+    }
 
     #[test]
     fn any_printed_time_is_read_again() {

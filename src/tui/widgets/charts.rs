@@ -300,8 +300,11 @@ fn expected_count(context: &Context) -> Option<usize> {
     let operation = RunningOperation::find(context)?.state;
     let serving = context.cluster.observation.as_ref()?.serving();
     let others = serving.filter(|member| operation.droplets().all(|id| id != member.droplet.id)).count();
-    let is_more = operation.kind.direction == ScalingAction::Up;
-    Some(if is_more { others + operation.clones.len() } else { others })
+    match operation.kind.direction {
+        ScalingAction::Up => Some(others + operation.clones.len()),
+        ScalingAction::Down => Some(others),
+        ScalingAction::NoChange => None,
+    }
 }
 
 /// Rounds up to a number that is easy to read.
