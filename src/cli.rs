@@ -135,6 +135,8 @@ pub enum CliCommand {
     Info,
     /// Show the metrics and the recommended action
     Status(StatusArgs),
+    /// Show what each droplet does this second, with its programs
+    Top(TopArgs),
     /// Add a clone and wait until it is healthy behind the load balancer
     Up(UpArgs),
     /// Drain and remove a clone
@@ -196,6 +198,14 @@ pub enum CliCommand {
 #[derive(Debug, Clone, Default, Args)]
 pub struct StatusArgs {
     /// Refresh until stopped
+    #[arg(short, long)]
+    pub watch: bool,
+}
+
+/// The arguments of `top`.
+#[derive(Debug, Clone, Default, Args)]
+pub struct TopArgs {
+    /// Without a terminal, print a sample every second until stopped
     #[arg(short, long)]
     pub watch: bool,
 }
@@ -481,7 +491,7 @@ pub struct HistoryArgs {
 #[derive(Debug, Clone, Args)]
 pub struct DemoArgs {
     /// Name of a scenario, or a scenario file
-    #[arg(long, value_name = "NAME|FILE", default_value = "demo")]
+    #[arg(long, value_name = "NAME|FILE", default_value = "shop")]
     pub scenario: String,
     /// Random seed. The same seed repeats the same run
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]

@@ -23,6 +23,8 @@ pub enum Column {
     Note,
     /// The snapshot that it runs.
     Version,
+    /// Its busiest program, while live values are read.
+    Program,
 }
 
 impl Column {
@@ -36,7 +38,15 @@ impl Column {
         [Self::Status, Self::Role]
             .into_iter()
             .chain(metrics)
-            .chain([Self::Age, Self::Price, Self::Address, Self::Note, Self::Version, Self::Metric(Metric::Disk)])
+            .chain([
+                Self::Age,
+                Self::Price,
+                Self::Address,
+                Self::Note,
+                Self::Version,
+                Self::Metric(Metric::Disk),
+                Self::Program,
+            ])
             .collect()
     }
 
@@ -53,6 +63,7 @@ impl Column {
             Self::Address => "address",
             Self::Note => "note",
             Self::Version => "version",
+            Self::Program => "program",
         }
     }
 
@@ -75,6 +86,7 @@ impl Column {
             Self::Address => "ADDRESS",
             Self::Note => "NOTE",
             Self::Version => "VERSION",
+            Self::Program => "BUSIEST",
         }
     }
 
@@ -91,6 +103,7 @@ impl Column {
             Self::Address => "public IP address",
             Self::Note => "how it differs from the others",
             Self::Version => "snapshot that it runs",
+            Self::Program => "busiest program, while live",
         }
     }
 }

@@ -20,6 +20,8 @@ mod hook;
 mod input;
 pub mod journal;
 mod keymap;
+#[doc(hidden)]
+pub mod live;
 pub mod logs;
 pub mod observe;
 pub mod policy;

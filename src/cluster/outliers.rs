@@ -89,14 +89,19 @@ impl Outliers {
     #[must_use]
     pub fn sickest_first<'a>(&self, members: &'a [Member]) -> Vec<&'a Member> {
         let mut members: Vec<&Member> = members.iter().collect();
-        members.sort_by_cached_key(|member| match self.symptom(member) {
+        members.sort_by_cached_key(|member| self.rank(member));
+        members
+    }
+
+    /// Returns the lowest number for the worst symptom.
+    pub(crate) fn rank(&self, member: &Member) -> u8 {
+        match self.symptom(member) {
             Some(Symptom::Unhealthy) => 0,
             Some(Symptom::Odd(Oddity::Far(_, value, median))) if value > median => 1,
             Some(Symptom::Odd(_)) => 2,
             Some(Symptom::Detached) => 3,
             None => 4,
-        });
-        members
+        }
     }
 
     /// Returns true if no droplet stands out.

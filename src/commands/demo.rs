@@ -6,7 +6,7 @@ use std::time::Duration;
 use secrecy::SecretString;
 use tokio::sync::{mpsc, watch};
 
-use super::{live, simulate};
+use super::{interface, simulate};
 use crate::cli::{DemoArgs, Global};
 use crate::cloud::SystemClock;
 use crate::cloud::digitalocean::{ApiUrl, Client, ClientOptions};
@@ -28,7 +28,7 @@ const CONFIG: &str = include_str!("../../assets/demo.toml");
 pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console: Console) -> Result<Exit, Failure> {
     let scenario = Scenario::named_or_file(&args.scenario)?;
     let world = SharedWorld::new(&scenario, args.seed, Arc::new(SystemClock))?;
-    let runtime = live::runtime()?;
+    let runtime = interface::runtime()?;
     let (listener, port) = runtime.block_on(simulate::listen(0))?;
     runtime.spawn(http::serve(world.clone(), listener, std::future::pending()));
     let demo_versions = world.with(|world| versions(world, &scenario));
@@ -48,16 +48,17 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
     let options = Options {
         range: RANGE,
         demo_versions,
+        demo_samples: Some(Arc::new(world.clone())),
         demo_logs: Some(Arc::new(world)),
-        ..live::options(global, None, environment, console)?
+        ..interface::options(global, None, environment, console)?
     };
     // With `--config` the demo uses the keys, columns and mouse setting of that configuration.
     let options = match &global.flags.config {
-        Some(_) => live::with_config(&config::load(&global.flags, environment)?, options),
+        Some(_) => interface::with_config(&config::load(&global.flags, environment)?, options),
         None => options,
     };
-    let handle = live::start(&runtime, Arc::new(client), setup);
-    live::show(runtime, &handle, watch::channel(options).1)
+    let handle = interface::start(&runtime, Arc::new(client), setup);
+    interface::show(runtime, &handle, watch::channel(options).1)
 }
 
 fn address(port: u16) -> Result<ApiUrl, Failure> {
@@ -115,6 +116,7 @@ async fn handle_commands(world: SharedWorld, mut commands: mpsc::Receiver<DemoCo
                 world.power_off(id.0);
             }
             DemoCommand::BreakDroplet(id) => world.set_unhealthy(id.0, true),
+            DemoCommand::Runaway(id) => world.toggle_runaway(id.0),
             DemoCommand::Outage(outage) => world.set_outage(outage),
         });
     }

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use futures::stream::{self, Stream};
 use jiff::Timestamp;
+use tokio::time::sleep;
 
+use crate::cloud::Cloud;
 use crate::cluster::{DropletId, Health, Member, Observation, Problem, Role, short_list};
 use crate::config::Moment;
 use crate::policy::Schedule;
@@ -12,6 +15,7 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
 use crate::suggest::did_you_mean;
 use crate::text::escape;
+use crate::worker::Outage;
 
 /// The word in `--on` for the droplets that fail their health check.
 pub const UNHEALTHY: &str = "unhealthy";
@@ -78,6 +82,30 @@ impl DropletChoice {
         let is_skipped = self.skips_guests && member.role == Role::Guest;
         is_in(&self.named) || !is_skipped && (self.named.is_none() || is_in(&self.unhealthy))
     }
+}
+
+/// Returns the cluster at each refresh. While the API fails, the command continues with the droplets that are known.
+pub fn refreshes<'a>(
+    session: &'a Session,
+    first: &Observation,
+    console: Console,
+) -> impl Stream<Item = Observation> + use<'a> {
+    let interval = first.refresh_interval(session.spec().timing.poll);
+    stream::unfold(session.observer(), move |mut observer| async move {
+        let (mut delay, mut outage) = (interval, Outage::default());
+        loop {
+            sleep(delay).await;
+            let error = match Box::pin(observer.observe()).await {
+                Ok(observation) => return Some((observation, observer)),
+                Err(error) => error,
+            };
+            let retry = outage.fail(&error, session.client.clock().now(), session.client.usage(), interval);
+            if retry.is_new {
+                console.warn(&format!("{}. New droplets join when the API works again", error.explain()));
+            }
+            delay = retry.delay;
+        }
+    })
 }
 
 /// Returns the time that `--since` means. Unless it is a duration, says how it was understood.

@@ -4,21 +4,18 @@ use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 
-use futures::stream::{self, Stream, StreamExt};
+use futures::stream::{self, StreamExt};
 use jiff::Timestamp;
 use serde_json::json;
-use tokio::time::sleep;
 
-use super::find::{DropletChoice, find_start};
+use super::find::{DropletChoice, find_start, refreshes};
 use crate::cli::{LogsArgs, OutputFormat};
-use crate::cloud::Cloud;
-use crate::cluster::{Droplet, DropletId, LogSource, Observation, Outliers};
+use crate::cluster::{Droplet, DropletId, LogSource, Outliers};
 use crate::logs::{Collector, LogBatch, LogEnd, LogLine, LogNotice, LogQuery, MAX_DROPLETS, Severity};
 use crate::policy::Refusal;
 use crate::program::console::{Console, Ink};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
-use crate::worker::Outage;
 
 /// The most lines from the past, of all droplets together.
 const MAX_PAST_LINES: usize = 100_000;
@@ -77,30 +74,6 @@ fn query(args: &LogsArgs, session: &Session, since: Timestamp) -> LogQuery {
     let (end, max_past_lines) =
         if args.follow { (LogEnd::Never, MAX_PAST_LINES_WHEN_FOLLOWING) } else { (LogEnd::Now, MAX_PAST_LINES) };
     LogQuery { source, since, end, grep: args.grep.as_deref().unwrap_or_default().to_lowercase(), max_past_lines }
-}
-
-/// Returns the cluster at each refresh. While the API fails, the logs continue with the droplets that are known.
-fn refreshes<'a>(
-    session: &'a Session,
-    first: &Observation,
-    console: Console,
-) -> impl Stream<Item = Observation> + use<'a> {
-    let interval = first.refresh_interval(session.spec().timing.poll);
-    stream::unfold(session.observer(), move |mut observer| async move {
-        let (mut delay, mut outage) = (interval, Outage::default());
-        loop {
-            sleep(delay).await;
-            let error = match Box::pin(observer.observe()).await {
-                Ok(observation) => return Some((observation, observer)),
-                Err(error) => error,
-            };
-            let retry = outage.fail(&error, session.client.clock().now(), session.client.usage(), interval);
-            if retry.is_new {
-                console.warn(&format!("{}. New droplets join when the API works again", error.explain()));
-            }
-            delay = retry.delay;
-        }
-    })
 }
 
 /// Prints lines to standard output, and notices to standard error.

@@ -12,8 +12,8 @@ mod find;
 mod history;
 mod info;
 mod init;
+mod interface;
 mod limits;
-mod live;
 mod logs;
 mod man;
 mod pause;
@@ -26,6 +26,7 @@ mod ssh;
 mod status;
 mod stdin;
 mod text;
+mod top;
 mod unlock;
 
 use serde_json::json;
@@ -78,6 +79,10 @@ fn dispatch(cli: &Cli, environment: &Environment, console: Console) -> Result<Ex
     match &cli.command {
         Some(CliCommand::Info) => block_on(info::run(&open()?, console)),
         Some(CliCommand::Status(args)) => block_on(status::run(args, &open()?, console)),
+        Some(CliCommand::Top(_)) if console.is_interactive() => {
+            interface::run(&Session::open(global, environment, console)?, Some("live"), global, environment, console)
+        }
+        Some(CliCommand::Top(args)) => block_on(top::run(args, &open()?, console)),
         Some(CliCommand::Up(args)) => operate(OperationKind::UP, None, args.yes),
         Some(CliCommand::Down(args)) => operate(OperationKind::DOWN, args.name.as_deref(), args.yes),
         Some(CliCommand::Detach(args)) => operate(OperationKind::DETACH, Some(&args.name), args.yes),
@@ -122,7 +127,7 @@ fn dispatch(cli: &Cli, environment: &Environment, console: Console) -> Result<Ex
             block_on(simulate::run(args, console))
         }
         Some(CliCommand::Demo(args)) => demo::run(args, global, environment, console),
-        None => live::run(&Session::open_all(global, environment, console)?, global, environment, console),
+        None => interface::run(&Session::open_all(global, environment, console)?, None, global, environment, console),
     }
 }
 

@@ -81,7 +81,9 @@ pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> Config {
             flag("mouse").default(false).flag("--mouse", flags.mouse.then_some(true)).lenient(),
             "Use the mouse in the terminal interface, as with `--mouse`. Hold Shift to select text.",
         ),
-        ssh: read_ssh(input),
+        live: input.read(&TOP, flag("live").default(false).lenient(), "Read live values over SSH as soon as the terminal interface opens."),
+charts: input.read(&TOP, one_of("charts", &["braille", "blocks"]).default("braille").lenient(), "The characters of live charts and panels. Use `blocks` if your font lacks braille."),
+ssh: read_ssh(input),
         journal: input.read(
             &TOP,
             flag("journal").default(true),

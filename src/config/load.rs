@@ -26,6 +26,7 @@ pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
 
 /// A configuration.
 #[derive(Debug, Clone, PartialEq)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct Config {
     /// The clusters, in the order of the file. There is at least one, except from [`load_existing`].
     pub clusters: Vec<ClusterConfig>,
@@ -43,6 +44,10 @@ pub struct Config {
     pub colors: String,
     /// Whether the terminal interface reacts to the mouse.
     pub mouse: bool,
+    /// Whether the terminal interface reads live values from the start.
+    pub live: bool,
+    /// The characters of live charts, as the setting `charts` writes them.
+    pub charts: String,
     /// How droplets are reached.
     pub ssh: Ssh,
     /// Whether operations are recorded for `dropscale history`.

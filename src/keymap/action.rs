@@ -29,6 +29,7 @@ pub enum KeyAction {
     Ssh,
     /// Opens or closes the logs of what the page shows.
     Logs,
+    StopLive,
     OnlyErrors,
     /// Chooses the droplet of the log page.
     LogDroplet,
@@ -48,6 +49,7 @@ pub enum KeyAction {
     LessLoad,
     CrashDroplet,
     BreakDroplet,
+    Runaway,
     ToggleOutage,
     /// Releases a version that works, or one that does not.
     Release {

@@ -7,13 +7,12 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use tokio::sync::mpsc;
-use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
 use super::merge::{MERGE_DELAY, Merger};
-use super::{LogEnd, LogLine, LogNotice, LogOrigin, LogQuery, LogReader, LogReport, LogSink, MAX_DROPLETS};
+use super::{LogEnd, LogLine, LogNotice, LogOrigin, LogQuery, LogReader, LogReport, LogSink};
 use crate::cluster::{Droplet, DropletId};
-use crate::ssh::{SshError, check_running};
+use crate::ssh::{SshError, Streams, check_running};
 
 /// The time between two batches. Each one can redraw a whole screen.
 const BATCH_INTERVAL: Duration = Duration::from_millis(250);
@@ -30,14 +29,13 @@ pub struct LogBatch {
     pub notices: Vec<(Arc<LogOrigin>, LogNotice)>,
     /// The number of droplets whose past is still missing.
     pub pending: usize,
-    /// The number of droplets beyond [`MAX_DROPLETS`].
+    /// The number of droplets beyond [`super::MAX_DROPLETS`].
     pub left_out: usize,
 }
 
 /// The state of one droplet's log.
 struct DropletLog {
     origin: Arc<LogOrigin>,
-    reader: Option<AbortHandle>,
     is_pending: bool,
     is_connected: bool,
     newest: Option<Timestamp>,
@@ -45,9 +43,14 @@ struct DropletLog {
 }
 
 impl DropletLog {
-    fn stop(&mut self) {
-        self.reader.take().inspect(AbortHandle::abort);
-        self.is_pending = false;
+    fn new(droplet: &Droplet) -> Self {
+        Self {
+            origin: LogOrigin::new(droplet),
+            is_pending: false,
+            is_connected: false,
+            newest: None,
+            last_notice: None,
+        }
     }
 }
 
@@ -56,7 +59,7 @@ pub struct Collector {
     reader: Arc<dyn LogReader>,
     query: LogQuery,
     droplets: BTreeMap<DropletId, DropletLog>,
-    readers: JoinSet<()>,
+    readers: Streams,
     sender: mpsc::Sender<(Arc<LogOrigin>, LogReport)>,
     reports: mpsc::Receiver<(Arc<LogOrigin>, LogReport)>,
     merger: Merger,
@@ -81,7 +84,7 @@ impl Collector {
             reader,
             query,
             droplets: BTreeMap::new(),
-            readers: JoinSet::new(),
+            readers: Streams::default(),
             sender,
             reports,
             merger: Merger::default(),
@@ -99,60 +102,36 @@ impl Collector {
         let ids: BTreeSet<DropletId> = droplets.iter().map(|droplet| droplet.id).collect();
         self.droplets.retain(|id, log| {
             if !ids.contains(id) {
-                log.stop();
                 self.notices.push((Arc::clone(&log.origin), LogNotice::Removed));
             }
             ids.contains(id)
         });
-        let mut running = Vec::new();
         for droplet in droplets {
-            match check_running(droplet) {
-                Ok(()) => running.push(*droplet),
-                Err(SshError::New) => {}
-                Err(error) => {
-                    self.log_of(droplet).stop();
-                    self.handle_report(droplet.id, LogReport::Notice(LogNotice::Unreachable(error)));
-                }
+            if let Some(error) = check_running(droplet).err().filter(|error| *error != SshError::New) {
+                self.droplets.entry(droplet.id).or_insert_with(|| DropletLog::new(droplet));
+                self.handle_report(droplet.id, LogReport::Notice(LogNotice::Unreachable(error)));
             }
         }
-        let (read, left_out) = running.split_at(running.len().min(MAX_DROPLETS));
-        self.left_out = left_out.len();
-        for droplet in left_out {
-            self.droplets.entry(droplet.id).and_modify(DropletLog::stop);
-        }
-        for droplet in read {
-            if self.log_of(droplet).reader.is_none() {
-                self.start(droplet, self.query.max_past_lines / read.len());
+        self.left_out = self.readers.set(droplets.iter().copied(), |droplet, count| {
+            let log = self.droplets.entry(droplet.id).or_insert_with(|| DropletLog::new(droplet));
+            let mut query = LogQuery { max_past_lines: self.query.max_past_lines / count, ..self.query.clone() };
+            if let Some(newest) = log.newest {
+                query.continue_after(newest);
             }
+            log.is_pending = true;
+            let sink = LogSink { origin: Arc::clone(&log.origin), reports: self.sender.clone() };
+            self.reader.read(droplet.clone(), query, sink)
+        });
+        for (id, log) in &mut self.droplets {
+            log.is_pending &= self.readers.contains(*id);
         }
-    }
-
-    fn log_of(&mut self, droplet: &Droplet) -> &mut DropletLog {
-        self.droplets.entry(droplet.id).or_insert_with(|| DropletLog {
-            origin: LogOrigin::new(droplet),
-            reader: None,
-            is_pending: false,
-            is_connected: false,
-            newest: None,
-            last_notice: None,
-        })
-    }
-
-    fn start(&mut self, droplet: &Droplet, max_past_lines: usize) {
-        let mut query = LogQuery { max_past_lines, ..self.query.clone() };
-        if let Some(newest) = self.log_of(droplet).newest {
-            query.continue_after(newest);
-        }
-        let sink = LogSink { origin: Arc::clone(&self.log_of(droplet).origin), reports: self.sender.clone() };
-        let reader = self.readers.spawn(self.reader.read(droplet.clone(), query, sink));
-        let log = self.log_of(droplet);
-        (log.reader, log.is_pending) = (Some(reader), true);
     }
 
     /// Returns the next batch, or `None` at the end of the query. A call that is cancelled loses nothing.
     pub async fn next(&mut self) -> Option<LogBatch> {
         while !self.is_finished {
-            self.is_finished = self.query.end != LogEnd::Never && self.readers.is_empty() && self.reports.is_empty();
+            self.is_finished =
+                self.query.end != LogEnd::Never && self.readers.are_finished() && self.reports.is_empty();
             if self.is_finished {
                 return Some(self.take_batch());
             }
@@ -167,7 +146,7 @@ impl Collector {
                     }
                 }
                 Some((origin, report)) = self.reports.recv() => self.handle_report(origin.id, report),
-                Some(_) = self.readers.join_next() => {}
+                Some(()) = self.readers.next_end() => {}
             }
         }
         None

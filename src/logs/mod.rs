@@ -31,7 +31,7 @@ use crate::cluster::{Droplet, DropletId, LogSource};
 use crate::text::escape;
 
 /// The most droplets that are read at once.
-pub const MAX_DROPLETS: usize = 50;
+pub const MAX_DROPLETS: usize = crate::ssh::MAX_STREAMS;
 
 /// The most new lines of one droplet in a second.
 pub const MAX_LINES_PER_SECOND: usize = 1000;

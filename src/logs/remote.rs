@@ -1,23 +1,15 @@
 //! Reads a droplet's log over SSH, and connects again if that fails.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use super::parse::LineParser;
 use super::stream::{LogStream, PAST_TIMEOUT, StreamEnd};
 use super::{LogEnd, LogNotice, LogQuery, LogReader, LogSink, script};
 use crate::cluster::Droplet;
-use crate::ssh::{Ssh, SshError};
-
-/// The first delay before another attempt. It doubles up to the longest one.
-const FIRST_RETRY: Duration = Duration::from_secs(3);
-const LONGEST_RETRY: Duration = Duration::from_secs(30);
-
-/// fail2ban bans a machine after five refused logins in ten minutes.
-const RETRY_AFTER_REFUSAL: Duration = Duration::from_secs(300);
+use crate::ssh::{Reconnect, Ssh, SshError};
 
 impl LogReader for Ssh {
     fn read(&self, droplet: Droplet, query: LogQuery, sink: LogSink) -> BoxFuture<'static, ()> {
@@ -30,27 +22,23 @@ async fn read_with_retries(ssh: Ssh, droplet: Droplet, mut query: LogQuery, sink
         // Earlier lines came with its snapshot.
         query.since = query.since.max(droplet.created_at);
     }
-    let mut delay = Duration::ZERO;
+    let mut reconnect = Reconnect::default();
     loop {
-        let started = Instant::now();
         let end = read(&ssh, &droplet, &mut query, &sink).await.map_or_else(LogNotice::Unreachable, LogNotice::Exited);
         let follows = query.end == LogEnd::Never;
         if follows || end.is_failure() {
             sink.notify(end.clone()).await;
         }
-        delay = match end {
-            _ if !follows || !end.is_failure() => return,
-            LogNotice::Unreachable(SshError::Refused(_)) => RETRY_AFTER_REFUSAL,
-            _ if started.elapsed() > LONGEST_RETRY => FIRST_RETRY,
-            _ => (delay * 2).clamp(FIRST_RETRY, LONGEST_RETRY),
-        };
-        sleep(delay).await;
+        if !follows || !end.is_failure() {
+            return;
+        }
+        reconnect.wait().await;
     }
 }
 
 /// Connects once, and returns the exit code of the script. Afterwards, the query starts after the last line.
 async fn read(ssh: &Ssh, droplet: &Droplet, query: &mut LogQuery, sink: &LogSink) -> Result<i32, SshError> {
-    let mut process = ssh.start(droplet, &script::command(query)).await?;
+    let mut process = ssh.start_stream(droplet, &script::command(query)).await?;
     let first_line = timeout(PAST_TIMEOUT, process.output.next()).await.ok().flatten();
     let parser = first_line.and_then(|line| LineParser::new(query.source.clone(), Arc::clone(&sink.origin), &line));
     let parser = parser.ok_or_else(|| SshError::Connection("cannot run `sh` and `date` there".to_owned()))?;

@@ -143,6 +143,11 @@ impl Console {
         }
     }
 
+    /// Returns true if the terminal interface can take the place of the output.
+    pub(crate) fn is_interactive(self) -> bool {
+        self.out_is_terminal && self.format == OutputFormat::Text
+    }
+
     /// Prints on another thread, which may block.
     #[must_use]
     pub fn non_blocking(self) -> Self {

@@ -108,7 +108,7 @@ fn conditions(world: &World, id: u64, seconds: Range<i64>) -> Option<Vec<(i64, C
 }
 
 /// Returns the last sample up to a second, or else the first one.
-fn value_at(series: Option<&LabelledSamples>, second: i64) -> Option<f64> {
+pub(super) fn value_at(series: Option<&LabelledSamples>, second: i64) -> Option<f64> {
     let (_, samples) = series?;
     samples.get(samples.partition_point(|(at, _)| *at <= second).saturating_sub(1)).map(|(_, value)| *value)
 }

@@ -64,7 +64,9 @@ pub struct Machine {
     variation: f64,
     /// Queued work in CPU seconds.
     queue: f64,
-    busy_vcpus: f64,
+    pub(super) busy_vcpus: f64,
+    /// When a program started that takes a vCPU as far as requests leave it, in seconds since 1970.
+    pub(super) runaway_since_s: Option<i64>,
     metrics: Snapshot,
     response: Response,
 }
@@ -85,6 +87,7 @@ impl Machine {
             variation: 0.94 + 0.12 * fastrand::Rng::with_seed(seed).f64(),
             queue: 0.0,
             busy_vcpus: 0.0,
+            runaway_since_s: None,
             metrics: Snapshot { memory_total, disk_size, disk_free: disk_size * 0.7, ..Snapshot::default() },
             response: Response::default(),
         };
@@ -103,14 +106,15 @@ impl Machine {
         let max_queue = self.vcpus * MAX_QUEUE_S;
         let failed = (work - done - max_queue).max(0.0) / CPU_SECONDS / self.variation / seconds;
         self.queue = (work - done).min(max_queue);
-        self.busy_vcpus = done / seconds;
-        let load = demand.min(self.vcpus) + self.queue * PROCESSES_PER_QUEUED_S;
+        let runaway = if self.runaway_since_s.is_some() { 1.0 } else { 0.0 };
+        self.busy_vcpus = (done / seconds + runaway).min(self.vcpus);
+        let load = demand.min(self.vcpus) + runaway + self.queue * PROCESSES_PER_QUEUED_S;
         let keep = (-seconds / self.load_smoothing_s.max(0.1)).exp();
         self.metrics.load = self.metrics.load * keep + load * (1.0 - keep);
         self.update_cpu(seconds);
         self.update_memory(seconds);
         // As in a single queue, responses take longer near saturation. Queued work adds to that.
-        let utilisation = (self.busy_vcpus / self.vcpus).min(0.97);
+        let utilisation = (done / seconds / self.vcpus).min(0.97);
         let average_s = CPU_SECONDS * 3.0 / (1.0 - utilisation) + self.queue / self.vcpus;
         let responses = requests_per_second - failed.min(requests_per_second);
         self.response = Response { per_second: responses, p95_s: average_s * 2.4 };
@@ -143,7 +147,7 @@ impl Machine {
 
     /// Restarts the machine, which resets all counters.
     pub fn reboot(&mut self) {
-        (self.queue, self.busy_vcpus) = (0.0, 0.0);
+        (self.queue, self.busy_vcpus, self.runaway_since_s) = (0.0, 0.0, None);
         let Snapshot { memory_total, disk_free, disk_size, .. } = self.metrics;
         self.metrics = Snapshot { memory_total, disk_free, disk_size, ..Snapshot::default() };
         self.response = Response::default();

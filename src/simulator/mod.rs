@@ -2,7 +2,7 @@
 //! and so do the tests.
 //!
 //! A [`Scenario`] describes an account, and [`World`] is the account itself. `workload` and `machine` produce its load,
-//! `telemetry` records its metrics, and `logs` derives logs from them. [`SimulatedCloud`] offers it in memory, and `http` over the real protocol. It shares
+//! `telemetry` records its metrics, and `logs` and `live` derive logs and programs from them. [`SimulatedCloud`] offers it in memory, and `http` over the real protocol. It shares
 //! no code with the real client, so that each checks the other.
 
 mod balancer;
@@ -14,6 +14,7 @@ mod error;
 mod fault;
 pub mod http;
 mod limits;
+mod live;
 mod logs;
 mod machine;
 mod recording;

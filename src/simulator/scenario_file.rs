@@ -31,8 +31,9 @@ pub enum ScenarioError {
 }
 
 /// The names and files of the built-in scenarios.
-const EMBEDDED: [(&str, &str); 10] = [
+const EMBEDDED: [(&str, &str); 11] = [
     ("demo", include_str!("../../assets/scenarios/demo.toml")),
+    ("shop", include_str!("../../assets/scenarios/shop.toml")),
     ("calm", include_str!("../../assets/scenarios/calm.toml")),
     ("burst", include_str!("../../assets/scenarios/burst.toml")),
     ("flaky", include_str!("../../assets/scenarios/flaky.toml")),

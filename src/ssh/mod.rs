@@ -1,14 +1,17 @@
 //! Reaches droplets through the user's own OpenSSH, with their configuration, agent and jump hosts.
 //!
 //! `address` chooses a droplet's address, `client` builds the command line, and `sockets` finds a place for shared connections.
-//! `process` runs a command on a droplet, and `output` reads from it with limits.
+//! `process` runs a command on a droplet, and `output` reads from it with limits. `streams` keeps one running on each droplet, and `retry`
+//! decides when it may connect again.
 
 mod address;
 mod client;
 mod output;
 mod process;
 mod quote;
+mod retry;
 mod sockets;
+mod streams;
 
 use std::time::Duration;
 
@@ -18,6 +21,8 @@ pub use output::{Captured, LineReader};
 pub(crate) use process::RemoteCommand;
 pub use process::{RemoteProcess, RemoteResult};
 pub(crate) use quote::join_for_any_shell;
+pub(crate) use retry::{Reconnect, retry_logins};
+pub(crate) use streams::{MAX_STREAMS, Streams};
 
 use crate::cluster::format_duration;
 

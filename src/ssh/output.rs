@@ -46,6 +46,11 @@ impl LineReader {
 
     /// Returns the next line without its end, or `None` at the end of the output.
     pub async fn next(&mut self) -> Option<String> {
+        self.next_part(usize::MAX).await
+    }
+
+    /// Like [`Self::next`], but does not wait for the end of a line that is longer than this.
+    pub(crate) async fn next_part(&mut self, enough_bytes: usize) -> Option<String> {
         // A flood must leave time for the other droplets.
         consume_budget().await;
         loop {
@@ -56,7 +61,7 @@ impl LineReader {
             let (length, end) = (bytes.len(), bytes.iter().position(|byte| *byte == b'\n'));
             self.line.push(&bytes[..end.unwrap_or(length)]);
             self.input.consume(end.map_or(length, |end| end + 1));
-            if end.is_some() || length == 0 {
+            if end.is_some() || length == 0 || self.line.bytes.len() > enough_bytes {
                 let line = mem::take(&mut self.line).bytes;
                 return Some(String::from_utf8_lossy(line.strip_suffix(b"\r").unwrap_or(&line)).into_owned());
             }

@@ -124,6 +124,13 @@ impl RemoteProcess {
         Err(explain_failed_login(&greeting.lines()))
     }
 
+    /// Writes to its input. If that is closed, its output ends, too.
+    pub(crate) async fn send(&mut self, text: &str) {
+        if let Some(input) = &mut self.child.stdin {
+            let _ = input.write_all(text.as_bytes()).await;
+        }
+    }
+
     /// Reads the rest of the output, and waits for the end.
     pub async fn finish(self, limit: Duration) -> RemoteResult {
         self.finish_until(limit, future::pending()).await

@@ -1,4 +1,7 @@
-//! The app without its terminal: the open pages, the overlay in front of them, and what keys do on every page.
+//! The app without its terminal: the open pages, the overlay in front of them, and the state that they share.
+
+mod keys;
+mod live;
 
 use std::cell::RefCell;
 use std::mem;
@@ -14,17 +17,16 @@ use tui_input::InputRequest;
 use super::Options;
 use super::demo::Demo;
 use super::frame::{self, Toast};
+use super::live::Live;
+use super::live_feed::LiveRequest;
 use super::mouse::Pointer;
-use super::overlays::{
-    Confirm, Help, LimitsDialog, Question, SnapshotList, choose_copy, choose_export, confirm, edit_request, palette,
-    take_back,
-};
+use super::overlays::edit_request;
 use super::pages::{self, Dashboard, LogsPage};
 use super::view::{Context, Effect, Hint, LogScope, Settings, Target, Targets, Task, View};
-use crate::cluster::{DropletId, Role, format_duration};
+use crate::cluster::{DropletId, format_duration};
 use crate::keymap::{KeyAction, KeyContext};
 use crate::logs::LogBatch;
-use crate::scaling::{Level, OperationKind};
+use crate::scaling::Level;
 use crate::text::clean;
 use crate::worker::{AppState, ClusterState, Command, EventKind};
 
@@ -34,6 +36,9 @@ const TOAST_DURATION: Duration = Duration::from_secs(6);
 /// The name of the log page. At most one is open.
 const LOGS: &str = "logs";
 
+/// The name of the live page. Opening it starts the live samples.
+const LIVE: &str = "live";
+
 /// What all views see.
 struct AppShared {
     options: Options,
@@ -41,13 +46,26 @@ struct AppShared {
     state: Arc<AppState>,
     settings: Settings,
     now: Timestamp,
+    is_paused: bool,
+    live: Option<Live>,
     targets: RefCell<Targets>,
 }
 
 impl AppShared {
     fn context<'a>(&'a self, filter: &'a str) -> Context<'a> {
-        let Self { options, state, settings, now, targets } = self;
-        Context { state, cluster: &state.clusters[settings.cluster], settings, filter, options, now: *now, targets }
+        let Self { options, state, settings, now, is_paused, live, targets } = self;
+        let cluster = &state.clusters[settings.cluster];
+        Context {
+            state,
+            cluster,
+            settings,
+            filter,
+            options,
+            now: *now,
+            is_paused: *is_paused,
+            live: live.as_ref(),
+            targets,
+        }
     }
 }
 
@@ -63,7 +81,6 @@ struct Page {
 pub struct App {
     shared: AppShared,
     latest: Arc<AppState>,
-    is_paused: bool,
     /// The dashboard and the pages that were opened from it.
     pages: Vec<Page>,
     overlay: Option<Box<dyn View>>,
@@ -74,6 +91,7 @@ pub struct App {
     /// The droplet whose details the worker fetches, with its cluster.
     inspected: Option<(usize, DropletId)>,
     reads_logs: bool,
+    live_request: Option<LiveRequest>,
     tasks: Vec<Task>,
 }
 
@@ -88,13 +106,20 @@ impl App {
             sort: None,
             is_reversed: false,
         };
-        let shows_clusters = options.shows_clusters;
+        let first_page = options.first_page.or(options.shows_clusters.then_some("clusters"));
         let now = options.clock.now();
-        let shared = AppShared { options, state: Arc::clone(&state), settings, now, targets: RefCell::default() };
+        let shared = AppShared {
+            options,
+            state: Arc::clone(&state),
+            settings,
+            now,
+            is_paused: false,
+            live: None,
+            targets: RefCell::default(),
+        };
         let mut app = Self {
             shared,
             latest: state,
-            is_paused: false,
             pages: vec![Page { name: "", view: Box::<Dashboard>::default(), filter: String::new() }],
             overlay: None,
             toasts: Vec::new(),
@@ -103,11 +128,13 @@ impl App {
             is_too_small: false,
             inspected: None,
             reads_logs: false,
+            live_request: None,
             tasks: Vec::new(),
         };
         app.update_time();
-        if shows_clusters {
-            app.press(KeyAction::Page("clusters"));
+        app.reset_live();
+        if let Some(name) = first_page {
+            app.open_page(name);
         }
         if app.shared.settings.cluster > 0 {
             app.tasks.push(Task::Send(Command::Focus { cluster: app.shared.settings.cluster }));
@@ -120,7 +147,11 @@ impl App {
         if options.columns != self.shared.options.columns {
             self.shared.settings.columns.clone_from(&options.columns);
         }
+        let has_live_changed = options.is_live != self.shared.options.is_live;
         self.shared.options = options;
+        if has_live_changed && self.pages.iter().all(|page| page.name != LIVE) {
+            self.reset_live();
+        }
     }
 
     /// Returns what the current page sees.
@@ -149,7 +180,7 @@ impl App {
             return false;
         }
         self.report_events(&before);
-        if !self.is_paused {
+        if !self.shared.is_paused {
             self.show_latest();
         }
         true
@@ -158,6 +189,7 @@ impl App {
     fn show_latest(&mut self) {
         self.shared.state = Arc::clone(&self.latest);
         self.update_time();
+        self.change_live(Live::show_newest);
         let last = self.pages.len() - 1;
         let Page { view, filter, .. } = &mut self.pages[last];
         let effects = view.update(&self.shared.context(filter));
@@ -182,7 +214,7 @@ impl App {
             };
             for event in cluster.events.iter().filter(is_new).filter(matters) {
                 let is_here = index == self.shared.settings.cluster;
-                if is_here && is_dashboard && !self.is_paused && cluster.is_ongoing(event) {
+                if is_here && is_dashboard && !self.shared.is_paused && cluster.is_ongoing(event) {
                     continue;
                 }
                 let prefix = if is_here { String::new() } else { format!("{}: ", cluster.spec.name) };
@@ -197,7 +229,7 @@ impl App {
     }
 
     fn update_time(&mut self) {
-        if !self.is_paused {
+        if !self.shared.is_paused {
             let local = self.shared.options.clock.now();
             self.shared.now = local.checked_add(self.latest.clock_offset.unwrap_or_default()).unwrap_or(local);
         }
@@ -206,7 +238,7 @@ impl App {
     /// Returns the longest time until something on the screen may change by itself.
     #[must_use]
     pub fn redraw_after(&self) -> Duration {
-        let is_counting = !self.is_paused && self.shared.state.clusters.iter().any(ClusterState::is_operating);
+        let is_counting = !self.shared.is_paused && self.shared.state.clusters.iter().any(ClusterState::is_operating);
         let interval = Duration::from_secs(if is_counting { 1 } else { 5 });
         let toasts = self.toasts.iter().map(|toast| toast.until.saturating_duration_since(Instant::now()));
         toasts.min().map_or(interval, |end| end.min(interval))
@@ -269,9 +301,12 @@ impl App {
 
     /// Does what a key does.
     pub(super) fn press(&mut self, action: KeyAction) {
-        if self.is_paused && action.needs_confirmation() {
+        if self.shared.is_paused && action.needs_confirmation() {
             self.set_paused(false);
             self.toast(Level::Info, "The display is no longer paused");
+        }
+        if action == KeyAction::Refresh && (self.reads_logs || self.shared.live.is_some()) {
+            self.tasks.push(Task::RetryLogins);
         }
         let (view, context) = self.front();
         let effects = view.handle_key(action, &context).unwrap_or_else(|| self.default_effects(action));
@@ -290,80 +325,8 @@ impl App {
         self.shared.targets.borrow().at(column, row)
     }
 
-    /// What a key does unless the view in front handles it.
-    fn default_effects(&mut self, action: KeyAction) -> Vec<Effect> {
-        match action {
-            KeyAction::QuitNow => return vec![Task::Quit.into()],
-            KeyAction::Suspend => return vec![Task::Suspend.into()],
-            KeyAction::Redraw => return vec![Task::Redraw.into()],
-            KeyAction::Back if self.overlay.is_some() => return vec![Effect::Close],
-            _ if self.overlay.is_some() => return Vec::new(),
-            _ => {}
-        }
-        let context = self.context();
-        let (cluster, count) = (context.settings.cluster, context.state.clusters.len());
-        let page = &self.pages[self.pages.len() - 1];
-        match action {
-            KeyAction::Operate(key) => {
-                // Only clones can be removed, so that dropscale chooses one if another droplet is selected.
-                let is_selected = |id: &DropletId| key != OperationKind::DOWN.key || is_clone(&context, *id);
-                confirm(key, page.view.droplet().filter(is_selected))
-            }
-            KeyAction::ToggleAuto if context.cluster.auto => vec![Command::Auto { cluster, on: false }.into()],
-            KeyAction::ToggleAuto => vec![Effect::Show(Box::new(Confirm::new(Question::Auto)))],
-            KeyAction::Limits => vec![Effect::Show(Box::new(LimitsDialog::new(&context)))],
-            KeyAction::TakeBack => take_back(&context),
-            KeyAction::NewRelease => {
-                vec![Command::Refresh { cluster }.into(), Effect::Show(Box::new(SnapshotList::new(&context)))]
-            }
-            KeyAction::Back if !page.filter.is_empty() => vec![Effect::SetFilter(String::new())],
-            KeyAction::Back => vec![Effect::Close],
-            KeyAction::Page(name) if name == page.name => vec![Effect::Close],
-            KeyAction::Page(name) => {
-                let view = pages::open(name, &context);
-                self.pages.extend(view.map(|view| Page { name, view, filter: String::new() }));
-                Vec::new()
-            }
-            KeyAction::Copy => choose_copy(page.view.copy(&context)),
-            KeyAction::Export => match page.view.export(&context) {
-                Some((name, records)) => vec![Effect::Show(Box::new(choose_export(&context, &name, records)))],
-                None => vec![Effect::Toast(Level::Info, "There is nothing to save here yet".to_owned())],
-            },
-            KeyAction::Ssh => vec![open_ssh(&context, page.view.droplet())],
-            KeyAction::Logs => vec![Effect::ShowLogs(page.view.log_scope(&context))],
-            KeyAction::OnlyErrors | KeyAction::LogDroplet => {
-                vec![Effect::Press(KeyAction::Logs), Effect::Press(action)]
-            }
-            KeyAction::Refresh => {
-                vec![Command::Refresh { cluster }.into(), Effect::Toast(Level::Info, "Refreshing …".to_owned())]
-            }
-            KeyAction::Pause => {
-                self.set_paused(!self.is_paused);
-                Vec::new()
-            }
-            KeyAction::ShorterRange => next_range(context.settings.range, false),
-            KeyAction::LongerRange => next_range(context.settings.range, true),
-            KeyAction::NextCluster => vec![Effect::SelectCluster((cluster + 1) % count)],
-            KeyAction::PreviousCluster => vec![Effect::SelectCluster((cluster + count - 1) % count)],
-            KeyAction::Cluster(index) if index < count => vec![Effect::SelectCluster(index)],
-            KeyAction::Palette => vec![Effect::Show(Box::new(palette(&context)))],
-            KeyAction::Help => vec![Effect::Show(Box::<Help>::default())],
-            KeyAction::Quit if self.stops_something() => vec![Effect::Show(Box::new(Confirm::new(Question::Quit)))],
-            KeyAction::Quit => vec![Task::Quit.into()],
-            action => {
-                let droplet = page.view.droplet();
-                self.change_demo(action, droplet)
-            }
-        }
-    }
-
-    /// Returns true if an operation or autoscaling stops with the program.
-    fn stops_something(&self) -> bool {
-        !self.latest.demo && self.latest.clusters.iter().any(|cluster| cluster.is_operating() || cluster.auto)
-    }
-
     fn set_paused(&mut self, is_paused: bool) {
-        self.is_paused = is_paused;
+        self.shared.is_paused = is_paused;
         if !is_paused {
             self.show_latest();
         }
@@ -388,6 +351,8 @@ impl App {
                     self.toast(Level::Info, format!("Showing the last {}", format_duration(range)));
                     self.tasks.push(Task::Send(Command::Range { cluster: self.shared.settings.cluster, range }));
                 }
+                Effect::MoveLive(seconds) => self.move_live(seconds),
+                Effect::ZoomLive(seconds) => self.change_live(|live, _| live.seconds_per_dot = seconds),
                 Effect::SetFilter(filter) => {
                     if let Some(page) = self.pages.last_mut() {
                         page.filter = filter;
@@ -401,9 +366,17 @@ impl App {
         }
     }
 
+    fn open_page(&mut self, name: &'static str) {
+        if name == LIVE {
+            self.start_live();
+        }
+        let view = pages::open(name, &self.context());
+        self.pages.extend(view.map(|view| Page { name, view, filter: String::new() }));
+    }
+
     fn show_logs(&mut self, scope: LogScope) {
         // The page has a pause of its own.
-        if self.is_paused {
+        if self.shared.is_paused {
             self.set_paused(false);
         }
         let filter = self.pages.pop_if(|page| page.name == LOGS).map(|page| page.filter).unwrap_or_default();
@@ -430,11 +403,12 @@ impl App {
         self.shared.settings.cluster = cluster;
         self.pages = vec![Page { name: "", view: Box::<Dashboard>::default(), filter: String::new() }];
         self.tasks.extend([Command::Focus { cluster }, Command::Range { cluster, range }].map(Task::Send));
+        self.reset_live();
     }
 
     /// Tells the worker which droplet is shown, so that it fetches its details.
     fn inspect_droplet(&mut self) {
-        let droplet = self.page().and_then(|page| page.view.inspected_droplet()).filter(|_| !self.is_paused);
+        let droplet = self.page().and_then(|page| page.view.inspected_droplet()).filter(|_| !self.shared.is_paused);
         let inspected = droplet.map(|droplet| (self.shared.settings.cluster, droplet));
         let before = mem::replace(&mut self.inspected, inspected);
         if before == inspected {
@@ -471,7 +445,7 @@ impl App {
         let context = self.shared.context(filter);
         let latest =
             Context { state: &self.latest, cluster: &self.latest.clusters[context.settings.cluster], ..context };
-        frame::draw_header(frame, header, &latest, self.is_paused);
+        frame::draw_header(frame, header, &latest);
         // The text stands below the name of the cluster.
         view.draw(frame, body.inner(Margin::new(1, 0)), &context);
         let (keys, hints): (KeyContext, Vec<Hint>) = match &mut self.overlay {
@@ -488,27 +462,5 @@ impl App {
         };
         let room = self.toasts.last().map_or(footer, |toast| frame::draw_toast(frame, footer, &context, toast));
         frame::draw_footer(frame, room, &context, keys, &hints);
-    }
-}
-
-fn is_clone(context: &Context, id: DropletId) -> bool {
-    let member = context.cluster.observation.as_ref().and_then(|observation| observation.member(id));
-    member.is_some_and(|member| member.role == Role::Clone)
-}
-
-fn next_range(current: Duration, is_longer: bool) -> Vec<Effect> {
-    let mut ranges = Settings::RANGES.into_iter().map(|(_, range)| range);
-    let next = if is_longer { ranges.find(|range| *range > current) } else { ranges.rfind(|range| *range < current) };
-    let limit = if is_longer { "longest" } else { "shortest" };
-    let toast = || Effect::Toast(Level::Info, format!("This is the {limit} period"));
-    vec![next.map_or_else(toast, Effect::SetRange)]
-}
-
-fn open_ssh(context: &Context, droplet: Option<DropletId>) -> Effect {
-    let explain = |text: &str| Effect::Toast(Level::Info, text.to_owned());
-    match droplet.and_then(|id| context.cluster.observation.as_ref()?.droplet(id)) {
-        _ if context.state.demo => explain("The demo's droplets have no SSH server"),
-        None => explain("Select a droplet first"),
-        Some(droplet) => Task::Ssh(Box::new(droplet.clone())).into(),
     }
 }

@@ -1,5 +1,7 @@
 //! The keys that change the simulated cloud of the demo.
 
+use std::collections::BTreeSet;
+
 use super::app::App;
 use super::view::{Context, Effect};
 use crate::cluster::{DropletId, DropletStatus, Image};
@@ -27,6 +29,7 @@ pub struct DemoVersions {
 pub struct Demo {
     traffic_steps: i32,
     has_outage: bool,
+    runaways: BTreeSet<DropletId>,
 }
 
 impl App {
@@ -48,7 +51,7 @@ impl App {
                 };
                 (DemoCommand::Outage(self.demo.has_outage), text.to_owned())
             }
-            KeyAction::CrashDroplet | KeyAction::BreakDroplet => {
+            KeyAction::CrashDroplet | KeyAction::BreakDroplet | KeyAction::Runaway => {
                 let observation = self.context().cluster.observation.clone();
                 let selected = droplet.and_then(|id| observation.as_ref()?.droplet(id).cloned());
                 match selected.filter(|droplet| droplet.status != DropletStatus::Off) {
@@ -60,7 +63,20 @@ impl App {
                             self.context().key(KeyContext::Page, KeyAction::Logs)
                         ),
                     ),
-                    Some(droplet) => (DemoCommand::KillDroplet(droplet.id), format!("{} has crashed", droplet.name)),
+                    Some(droplet) if action == KeyAction::Runaway => {
+                        let has_started =
+                            !self.demo.runaways.remove(&droplet.id) && self.demo.runaways.insert(droplet.id);
+                        let text = format!(
+                            "{} a runaway process on {}",
+                            if has_started { "Started" } else { "Stopped" },
+                            droplet.name
+                        );
+                        (DemoCommand::Runaway(droplet.id), text)
+                    }
+                    Some(droplet) => {
+                        self.demo.runaways.remove(&droplet.id);
+                        (DemoCommand::KillDroplet(droplet.id), format!("{} has crashed", droplet.name))
+                    }
                     None => return vec![Effect::Toast(Level::Info, "Select a running droplet first".to_owned())],
                 }
             }

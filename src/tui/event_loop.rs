@@ -12,6 +12,7 @@ use futures::future::OptionFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
+use super::live_feed::{LiveFeed, LiveRequest};
 use super::log_feed::{self, LogRequest};
 use super::terminal::{self, Control, TerminalSession, Tty, TuiError};
 use super::view::Task;
@@ -19,6 +20,7 @@ use super::{App, Options, export};
 use crate::cluster::Droplet;
 use crate::logs::LogBatch;
 use crate::scaling::Level;
+use crate::ssh::retry_logins;
 use crate::worker::{AppState, Command};
 
 /// How the interface ended.
@@ -77,6 +79,7 @@ struct EventLoop {
     folder: PathBuf,
     saved: (mpsc::Sender<Saved>, mpsc::Receiver<Saved>),
     logs: Option<mpsc::Receiver<LogBatch>>,
+    live: Option<LiveFeed>,
     /// Whether the shell has the terminal.
     is_suspended: bool,
     needs_redraw: bool,
@@ -100,6 +103,7 @@ impl EventLoop {
             folder: std::env::current_dir().unwrap_or_default(),
             saved: mpsc::channel(1),
             logs: None,
+            live: None,
             is_suspended: false,
             needs_redraw: true,
         }
@@ -110,8 +114,6 @@ impl EventLoop {
         mut input: mpsc::Receiver<Event>,
         mut control: mpsc::Receiver<Control>,
     ) -> Result<TuiExit, TuiError> {
-        let tasks = self.app.take_tasks();
-        self.run_tasks(tasks);
         let commands = self.commands.clone();
         loop {
             if self.is_suspended {
@@ -120,6 +122,8 @@ impl EventLoop {
                 }
                 continue;
             }
+            let tasks = self.app.take_tasks();
+            self.run_tasks(tasks);
             // A terminal that is gone may only be noticed by this error.
             if mem::take(&mut self.needs_redraw) && self.session.draw(|frame| self.app.draw(frame)).is_err() {
                 return Ok(TuiExit::Hangup);
@@ -150,8 +154,6 @@ impl EventLoop {
                     changed.map_err(|_| self.worker_stopped())?;
                     let state = Arc::clone(&self.state.borrow_and_update());
                     self.needs_redraw = self.app.set_state(state);
-                    let tasks = self.app.take_tasks();
-                    self.run_tasks(tasks);
                 }
                 Ok(()) = self.options.changed() => {
                     self.app.set_options(self.options.borrow_and_update().clone());
@@ -166,6 +168,10 @@ impl EventLoop {
                 }
                 Some(Some(batch)) = OptionFuture::from(self.logs.as_mut().map(mpsc::Receiver::recv)) => {
                     self.app.add_logs(batch);
+                    self.needs_redraw = true;
+                }
+                Some(Some(batches)) = OptionFuture::from(self.live.as_mut().map(LiveFeed::next)) => {
+                    self.app.add_live(batches);
                     self.needs_redraw = true;
                 }
                 () = sleep(redraw_after) => self.needs_redraw = true,
@@ -223,6 +229,14 @@ impl EventLoop {
                     Ok(())
                 }
                 Task::Ssh(droplet) => self.open_shell(&droplet),
+                Task::ReadLive(request) => {
+                    self.read_live(request);
+                    Ok(())
+                }
+                Task::RetryLogins => {
+                    retry_logins();
+                    Ok(())
+                }
                 Task::ReadLogs(request) => {
                     self.logs = request.and_then(|request| self.read_logs(request));
                     Ok(())
@@ -249,6 +263,16 @@ impl EventLoop {
         let reader = options.demo_logs.clone().unwrap_or_else(|| Arc::new(options.ssh.clone()));
         let logs = log_feed::start(reader, request, self.state.clone());
         logs.inspect_err(|error| self.app.toast(Level::Error, format!("Cannot read logs: {error}"))).ok()
+    }
+
+    fn read_live(&mut self, request: Option<LiveRequest>) {
+        self.live.take_if(|feed| request.as_ref().is_none_or(|request| !feed.update(request)));
+        if let Some(request) = request.filter(|_| self.live.is_none()) {
+            let feed = LiveFeed::start(request, &self.options.borrow(), self.state.clone());
+            self.live = feed
+                .inspect_err(|error| self.app.toast(Level::Error, format!("Cannot read live values: {error}")))
+                .ok();
+        }
     }
 
     /// Writes a file on another thread, so that a slow disk stops nothing.

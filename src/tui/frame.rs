@@ -11,6 +11,7 @@ use super::format::{age, at_least, fit, monthly};
 use super::status::{Status, stale_for};
 use super::view::{Context, Hint, Target};
 use super::widgets::key_hint;
+use super::widgets::live::live_status;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::scaling::Level;
 use crate::text::{clean, is_safe, to_ascii};
@@ -32,7 +33,7 @@ pub struct Toast {
 
 /// Draws the name and the state of the cluster, what it costs, and whether it scales automatically. It always shows the
 /// latest state, even if the display is paused.
-pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, is_paused: bool) {
+pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context) {
     let (theme, cluster) = (context.theme(), context.cluster);
     let mut left = Vec::new();
     for (index, other) in context.state.clusters.iter().enumerate() {
@@ -53,7 +54,7 @@ pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, is_paused: 
         left.push(Span::styled(format!("  {} API requests left", context.state.usage.hour_left), theme.warning));
     }
     let month = cluster.bill.map(|bill| format!("{} in {}", at_least(&bill, bill.so_far), bill.month.strftime("%B")));
-    let mut right = Vec::new();
+    let mut right = Vec::from_iter(live_status(context));
     if let Some(observation) = observation {
         right.extend([monthly(&observation.cost()).bold(), Span::styled("/mo ", theme.label)]);
     }
@@ -62,7 +63,7 @@ pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, is_paused: 
     if context.state.demo {
         badge(" DEMO ", theme.capacity);
     }
-    if is_paused {
+    if context.is_paused {
         badge(" PAUSED ", theme.warning);
     }
     match (context.state.read_only, context.state.dry_run, cluster.auto) {

@@ -2,8 +2,8 @@
 //!
 //! `app` holds the open pages and the overlay in front of them. Each page in `pages` and each overlay in `overlays` is a
 //! `view::View` with its own state, keys and drawing. `widgets` has what they share, `theme` the colours, and `frame` the rows
-//! around a page. `event_loop` connects the app to the terminal, the worker and `log_feed`, and `terminal` writes each frame at once and
-//! always restores the terminal.
+//! around a page. `event_loop` connects the app to the terminal, the worker, `log_feed` and `live_feed`, and `terminal` writes each
+//! frame at once and always restores the terminal.
 
 mod app;
 mod demo;
@@ -14,6 +14,8 @@ mod export;
 pub mod fixtures;
 mod format;
 mod frame;
+mod live;
+mod live_feed;
 mod log_feed;
 mod mouse;
 mod options;
@@ -30,6 +32,7 @@ pub use crate::keymap::Keymap;
 pub use app::App;
 pub use demo::DemoVersions;
 pub use event_loop::{TuiExit, run};
+pub use live_feed::LiveRequest;
 pub use log_feed::LogRequest;
 pub use options::{Options, cluster_flag, is_utf8};
 pub use terminal::TuiError;

@@ -12,12 +12,14 @@ use super::{Colors, Theme};
 use crate::cloud::{Clock, SystemClock};
 use crate::column::Column;
 use crate::keymap::Keymap;
+use crate::live::LiveSource;
 use crate::logs::LogReader;
 use crate::ssh::Ssh;
 use crate::worker::{AppState, ClusterState};
 
 /// The options of the interface.
 #[derive(Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct Options {
     /// The styles.
     pub theme: Theme,
@@ -35,6 +37,12 @@ pub struct Options {
     pub cluster: usize,
     /// Whether the list of clusters is shown first.
     pub shows_clusters: bool,
+    /// The page that is opened first, by its name in the key bindings.
+    pub first_page: Option<&'static str>,
+    /// Whether live values are read before their page is opened.
+    pub is_live: bool,
+    /// Whether charts may use braille.
+    pub has_braille: bool,
     /// How far back charts go at first.
     pub range: Duration,
     /// The time zone of displayed times.
@@ -45,6 +53,8 @@ pub struct Options {
     pub ssh: Ssh,
     /// The logs of the demo, whose droplets have no SSH server.
     pub demo_logs: Option<Arc<dyn LogReader>>,
+    /// The live samples of the demo.
+    pub demo_samples: Option<Arc<dyn LiveSource>>,
     /// The snapshots that the demo can release.
     pub demo_versions: DemoVersions,
     /// The flags of this program that suggested commands repeat, each after a space.
@@ -70,11 +80,16 @@ impl Options {
             mouse: false,
             cluster: 0,
             shows_clusters: false,
+            first_page: None,
+            is_live: false,
+            // The fonts of a text console lack it.
+            has_braille: variable("TERM").is_none_or(|term| term != "linux"),
             range: Duration::from_secs(3600),
             zone: TimeZone::system(),
             clock: Arc::new(SystemClock),
             ssh: Ssh::default(),
             demo_logs: None,
+            demo_samples: None,
             demo_versions: DemoVersions::default(),
             command_flags: String::new(),
         }

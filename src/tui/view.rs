@@ -10,10 +10,12 @@ use ratatui::layout::{Position, Rect};
 use tui_input::InputRequest;
 
 use super::export::Records;
+use super::live::Live;
+use super::live_feed::LiveRequest;
 use super::log_feed::LogRequest;
 use super::options::cluster_flag;
 use super::{Options, Theme};
-use crate::cluster::{Droplet, DropletId, Metric};
+use crate::cluster::{Droplet, DropletId, Member, Metric};
 use crate::column::{self, Column};
 use crate::keymap::{KeyAction, KeyContext};
 use crate::logs::LogBatch;
@@ -57,14 +59,19 @@ pub trait View {
         None
     }
 
+    /// The droplets on the screen.
+    fn visible_droplets(&self) -> Vec<DropletId> {
+        Vec::new()
+    }
+
     /// The droplet whose details are shown.
     fn inspected_droplet(&self) -> Option<DropletId> {
         None
     }
 
     /// The logs that belong to what it shows.
-    fn log_scope(&self, _context: &Context) -> LogScope {
-        LogScope { droplet: self.droplet(), ..LogScope::default() }
+    fn log_scope(&self, context: &Context) -> LogScope {
+        LogScope { droplet: self.droplet(), moment: context.past().and_then(Live::moment), ..LogScope::default() }
     }
 
     /// Receives the logs that were read for it.
@@ -99,6 +106,10 @@ pub struct Context<'a> {
     pub options: &'a Options,
     /// The server's time. It stands still while the display is paused.
     pub now: Timestamp,
+    /// Whether the display is paused.
+    pub is_paused: bool,
+    /// The live samples, while they are read.
+    pub live: Option<&'a Live>,
     /// What can be clicked.
     pub targets: &'a RefCell<Targets>,
 }
@@ -108,6 +119,19 @@ impl<'a> Context<'a> {
     #[must_use]
     pub fn theme(&self) -> &'a Theme {
         &self.options.theme
+    }
+
+    /// Returns the live samples if an earlier moment is shown.
+    #[must_use]
+    pub fn past(&self) -> Option<&'a Live> {
+        self.live.filter(|live| live.timeline.is_past())
+    }
+
+    /// Returns a droplet of the cluster. In the past, it may have been removed since.
+    #[must_use]
+    pub fn member(&self, id: DropletId) -> Option<&'a Member> {
+        let removed = || Some(&*self.past()?.timeline.tracks.get(&id)?.member);
+        self.cluster.observation.as_ref()?.member(id).or_else(removed)
     }
 
     /// Makes an area clickable, in front of what was there.
@@ -157,8 +181,8 @@ impl Settings {
     /// Returns the columns of the droplet table after the name.
     #[must_use]
     pub fn visible_columns(&self) -> Vec<Column> {
-        let usual =
-            [Column::Status, Column::Metric(Metric::Cpu), Column::Metric(Metric::Load), Column::Age, Column::Price];
+        let [cpu, memory, disk] = [Metric::Cpu, Metric::Memory, Metric::Disk].map(Column::Metric);
+        let usual = [Column::Status, cpu, memory, disk, Column::Age, Column::Price];
         self.columns.clone().unwrap_or_else(|| usual.to_vec())
     }
 
@@ -207,6 +231,10 @@ pub enum Effect {
     SelectCluster(usize),
     /// Sets how far back charts go.
     SetRange(Duration),
+    /// Pauses, and shows the live samples of this many seconds later.
+    MoveLive(i64),
+    /// Sets the seconds for each dot of live charts.
+    ZoomLive(i64),
     /// Sets the filter of the page.
     SetFilter(String),
     /// Sorts the droplets by this column, or reverses their order.
@@ -237,6 +265,10 @@ pub enum Task {
     Ssh(Box<Droplet>),
     /// Reads these logs from now on, or none.
     ReadLogs(Option<LogRequest>),
+    /// Reads these live samples from now on, or none.
+    ReadLive(Option<LiveRequest>),
+    /// Ends the pauses after failed logins.
+    RetryLogins,
     /// Redraws the screen.
     Redraw,
     /// Suspends the program.

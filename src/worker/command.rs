@@ -74,6 +74,8 @@ pub enum DemoCommand {
     KillDroplet(DropletId),
     /// Lets the application on a droplet fail.
     BreakDroplet(DropletId),
+    /// Starts or stops a runaway process on a droplet.
+    Runaway(DropletId),
     /// Starts or ends an outage of the API.
     Outage(bool),
 }

@@ -82,6 +82,13 @@ impl World {
         }
     }
 
+    /// Starts or stops a program that keeps a vCPU busy.
+    pub(crate) fn toggle_runaway(&mut self, id: u64) {
+        if let Some(droplet) = self.droplets.get_mut(&id) {
+            droplet.machine.runaway_since_s = droplet.machine.runaway_since_s.xor(Some(self.now_ms / 1000));
+        }
+    }
+
     /// Starts or stops a droplet's metrics agent.
     pub fn set_agent(&mut self, id: u64, reports: bool) {
         if let Some(droplet) = self.droplets.get_mut(&id) {

@@ -1,5 +1,5 @@
 //! The first page: what the autoscaler is doing, the number of droplets and the metrics over time, the droplets, and the last
-//! events. In a small terminal the less important panels disappear. The page of all droplets is the same without everything else.
+//! events. In a small terminal the less important panels disappear. In a large one, each droplet has a panel.
 
 use std::collections::BTreeSet;
 
@@ -9,14 +9,14 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
 use super::chart::ChartPage;
-use super::droplet::{DropletPage, copyable_texts};
+use super::droplets::{DropletsPage, back_hint};
 use super::events::event_line;
 use crate::cluster::{DropletId, Metric};
 use crate::keymap::KeyAction;
 use crate::tui::export::Records;
-use crate::tui::overlays::{Filter, choose_columns, choose_sorting};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
-use crate::tui::widgets::{Autoscaler, Charts, DropletTable, RowSelection, droplet_records, panel, value, wrap};
+use crate::tui::widgets::live::notices;
+use crate::tui::widgets::{Autoscaler, Charts, DropletTable, PanelGrid, draw_program_totals, panel, value, wrap};
 
 /// From this size on, the events are beside the droplets.
 const WIDE: (u16, u16) = (160, 34);
@@ -42,12 +42,17 @@ const MIN_EVENTS: u16 = 4;
 /// The most rows for what the autoscaler is doing, in a small and in a tall terminal.
 const MAX_STATUS: [u16; 2] = [5, 8];
 
+/// The most rows for what is odd in the live samples.
+const MAX_NOTICES: usize = 2;
+
+/// From this height on, a wide page has panels, and this many rows of events at least.
+const MIN_HEIGHT_WITH_PANELS: u16 = 48;
+const PANEL_EVENTS: u16 = 8;
+
 /// The dashboard.
 #[derive(Default)]
 pub struct Dashboard {
-    selection: RowSelection,
-    /// Whether the droplets fill the page.
-    is_list: bool,
+    droplets: DropletsPage,
 }
 
 /// The areas of the panels. Those without room are empty.
@@ -89,97 +94,105 @@ impl Areas {
 }
 
 impl Dashboard {
-    /// The page of all droplets.
-    #[must_use]
-    pub fn list() -> Self {
-        Self { is_list: true, ..Self::default() }
-    }
-
-    fn open_selected(&self) -> Vec<Effect> {
-        let page = self.droplet().map(|id| Effect::Open(Box::new(DropletPage::new(id))));
-        page.into_iter().collect()
+    /// Draws the page with a panel for each droplet. Returns false if they do not fit.
+    fn draw_with_panels(
+        &mut self,
+        frame: &mut Frame,
+        area: Rect,
+        context: &Context,
+        lines: &[Line],
+        count: usize,
+    ) -> bool {
+        let wants_table = context.settings.columns.is_some() || !context.filter.is_empty();
+        let room = area.height.saturating_sub(TALL_CHART + MAX_STATUS[0] + PANEL_EVENTS + 2);
+        let Some(grid) = PanelGrid::new(count, area.width, room)
+            .filter(|_| !wants_table && area.width >= WIDE.0 && area.height >= MIN_HEIGHT_WITH_PANELS)
+        else {
+            return false;
+        };
+        // The status takes its rows from the charts, so that the droplets stay where they are.
+        let rows =
+            [Constraint::Length(TALL_CHART + MAX_STATUS[0]), Constraint::Length(grid.height()), Constraint::Fill(1)];
+        let [top, droplets, bottom] = Layout::vertical(rows).spacing(1).areas(area);
+        let status = Constraint::Length(u16::try_from(lines.len()).unwrap_or(u16::MAX).min(MAX_STATUS[1]));
+        let [status, charts] = Layout::vertical([status, Constraint::Fill(1)]).spacing(1).areas(top);
+        frame.render_widget(Paragraph::new(lines.to_vec()), status);
+        draw_charts(frame, charts, context);
+        self.droplets.draw_panels(frame, droplets, context, grid);
+        let Some(live) = context.live else {
+            draw_events(frame, bottom, context);
+            return true;
+        };
+        let [events, programs] =
+            Layout::horizontal([Constraint::Fill(3), Constraint::Fill(2)]).spacing(3).areas(bottom);
+        draw_events(frame, events, context);
+        draw_program_totals(frame, programs, context, live);
+        true
     }
 }
 
 impl View for Dashboard {
     fn hints(&self, context: &Context) -> Vec<Hint> {
-        let back = (self.is_list || !context.filter.is_empty())
-            .then_some((KeyAction::Back, if context.filter.is_empty() { "back" } else { "clear filter" }));
-        let hints: &[Hint] = if self.is_list {
-            &[
-                (KeyAction::Open, "details"),
-                (KeyAction::Filter, "filter"),
-                (KeyAction::Sort, "sort"),
-                (KeyAction::Ssh, "ssh"),
-                (KeyAction::Logs, "logs"),
-            ]
-        } else {
-            let auto = if context.cluster.auto { "stop auto" } else { "start auto" };
-            &[
-                (KeyAction::Operate("up"), "scale up"),
-                (KeyAction::Operate("down"), "scale down"),
-                (KeyAction::ToggleAuto, auto),
-                (KeyAction::Page("why"), "why"),
-                (KeyAction::Page("events"), "events"),
-                (KeyAction::Logs, "logs"),
-                (KeyAction::Page("droplets"), "droplets"),
-                (KeyAction::Page("chart"), "chart"),
-                (KeyAction::ShorterRange, ""),
-                (KeyAction::LongerRange, "time range"),
-            ]
-        };
-        back.into_iter().chain(hints.iter().copied()).collect()
+        let back = (!context.filter.is_empty()).then(|| back_hint(context));
+        let auto = if context.cluster.auto { "stop auto" } else { "start auto" };
+        let hints = [
+            (KeyAction::Operate("up"), "scale up"),
+            (KeyAction::Operate("down"), "scale down"),
+            (KeyAction::ToggleAuto, auto),
+            (KeyAction::Page("live"), "live"),
+            (KeyAction::Page("why"), "why"),
+            (KeyAction::Page("events"), "events"),
+            (KeyAction::Logs, "logs"),
+            (KeyAction::Page("droplets"), "droplets"),
+            (KeyAction::Page("chart"), "chart"),
+            (KeyAction::ShorterRange, ""),
+            (KeyAction::LongerRange, "time range"),
+        ];
+        back.into_iter().chain(hints).collect()
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
-        let ids = DropletTable::new(context).ids();
-        self.selection.update(&ids);
-        match action {
-            KeyAction::Open => Some(self.open_selected()),
-            KeyAction::Filter => Some(vec![Effect::Show(Box::new(Filter::new(context)))]),
-            KeyAction::Sort => Some(vec![Effect::Show(Box::new(choose_sorting(context)))]),
-            KeyAction::Columns => Some(vec![Effect::Show(Box::new(choose_columns()))]),
-            _ => self.selection.handle_key(action, &ids).then(Vec::new),
-        }
+        self.droplets.handle_key(action, context)
     }
 
-    fn click(&mut self, target: Target, _context: &Context) -> Vec<Effect> {
+    fn click(&mut self, target: Target, context: &Context) -> Vec<Effect> {
         match target {
-            Target::Row(id) if self.selection.select(id) => self.open_selected(),
-            Target::Column(column) => vec![Effect::Sort(column)],
             Target::Chart(metric) => vec![Effect::Open(Box::new(ChartPage::new(metric)))],
-            _ => Vec::new(),
+            _ => self.droplets.click(target, context),
         }
-    }
-
-    fn droplet(&self) -> Option<DropletId> {
-        self.selection.id().map(DropletId)
     }
 
     fn log_scope(&self, _context: &Context) -> LogScope {
-        LogScope { droplet: self.droplet().filter(|_| self.is_list), ..LogScope::default() }
+        LogScope::default()
+    }
+
+    fn droplet(&self) -> Option<DropletId> {
+        self.droplets.droplet()
+    }
+
+    fn visible_droplets(&self) -> Vec<DropletId> {
+        self.droplets.visible_droplets()
     }
 
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {
-        let member = self.droplet().and_then(|id| context.cluster.observation.as_ref()?.member(id));
-        // The address, or the name as long as there is none.
-        member.map(copyable_texts).into_iter().flatten().take(1).collect()
+        self.droplets.copy(context)
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {
-        Some(("droplets".to_owned(), droplet_records(context)))
+        self.droplets.export(context)
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let table = DropletTable::new(context);
-        if self.is_list {
-            return table.draw(frame, area, &mut self.selection);
+        let mut lines = status_lines(&Autoscaler::new(context), area.width);
+        lines.extend(notices(context, None, MAX_NOTICES));
+        if self.draw_with_panels(frame, area, context, &lines, table.count()) {
+            return;
         }
-        let lines = status_lines(&Autoscaler::new(context), area.width);
         let areas = Areas::new(area, u16::try_from(lines.len()).unwrap_or(u16::MAX), table.height());
         frame.render_widget(Paragraph::new(lines), areas.status);
         draw_charts(frame, areas.charts, context);
-        table.draw(frame, areas.droplets, &mut self.selection);
+        self.droplets.draw_rows(frame, areas.droplets, &table);
         draw_events(frame, areas.events, context);
     }
 }

@@ -1,5 +1,7 @@
 //! Everything about one droplet: its metrics, its properties, and what was done to it.
 
+mod live;
+
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize;
@@ -17,6 +19,7 @@ use crate::tui::format::{UNKNOWN, age, date};
 use crate::tui::overlays::confirm;
 use crate::tui::status::Status;
 use crate::tui::view::{Context, Effect, Hint, View};
+use crate::tui::widgets::live::{move_in_time, time_hints};
 use crate::tui::widgets::{Charts, droplet_metrics, fact, panel, public_address, scrollbar, scrolled_text, value};
 use crate::worker::{DropletDetail, FileSystem, Quantity};
 
@@ -51,7 +54,7 @@ impl DropletPage {
     }
 
     fn member<'a>(&self, context: &'a Context) -> Option<&'a Member> {
-        context.cluster.observation.as_ref()?.member(self.id)
+        context.member(self.id)
     }
 
     fn lines(&self, context: &Context, member: &Member) -> Vec<Line<'static>> {
@@ -171,12 +174,16 @@ impl View for DropletPage {
         let others = [(KeyAction::Copy, "copy"), (KeyAction::ShorterRange, ""), (KeyAction::LongerRange, "time range")];
         [(KeyAction::Back, "back"), (KeyAction::Ssh, "ssh"), (KeyAction::Logs, "logs")]
             .into_iter()
+            .chain(time_hints(context).iter().copied())
             .chain(changes)
             .chain(others)
             .collect()
     }
 
-    fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {
+    fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
+        if let Some(effects) = move_in_time(action, context) {
+            return Some(effects);
+        }
         self.scroll = match action {
             KeyAction::Operate(key) => return Some(confirm(key, Some(self.id))),
             KeyAction::Up => self.scroll.saturating_sub(1),
@@ -224,7 +231,7 @@ impl View for DropletPage {
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let Some(member) = self.member(context) else { return };
-        let theme = context.theme();
+        let (theme, area) = (context.theme(), live::draw(frame, area, context, member));
         let mut metrics: Vec<Metric> = droplet_metrics().collect();
         metrics.sort_by_key(|metric| *metric != Metric::Cpu);
         let [properties, charts] = if area.width >= WIDE {

@@ -4,7 +4,9 @@ mod chart;
 mod clusters;
 mod dashboard;
 mod droplet;
+mod droplets;
 mod events;
+mod live;
 mod logs;
 mod release;
 mod why;
@@ -20,7 +22,8 @@ use super::view::{Context, View};
 pub fn open(name: &str, context: &Context) -> Option<Box<dyn View>> {
     Some(match name {
         "chart" => Box::new(chart::ChartPage::new(chart::first_metric(context))),
-        "droplets" => Box::new(Dashboard::list()),
+        "droplets" => Box::<droplets::DropletsPage>::default(),
+        "live" => Box::<live::LivePage>::default(),
         "clusters" => Box::new(clusters::ClustersPage::new(context.settings.cluster)),
         "events" => Box::new(events::EventsPage::default()),
         "release" => Box::new(release::ReleasePage),

@@ -308,7 +308,7 @@ fn expected_count(context: &Context) -> Option<usize> {
 }
 
 /// Rounds up to a number that is easy to read.
-fn round_up(value: f64) -> f64 {
+pub(super) fn round_up(value: f64) -> f64 {
     const STEPS: [f64; 9] = [1.0, 1.5, 2.0, 2.5, 3.0, 4.0, 5.0, 6.0, 8.0];
     let scale = 10_f64.powf(value.max(f64::MIN_POSITIVE).log10().floor());
     let step = STEPS.into_iter().find(|step| step * scale >= value * 0.9999);

@@ -1,33 +1,31 @@
 //! The table of droplets: filtered, sorted, and with charts where there is room.
 
-use std::cmp::Ordering;
-use std::net::IpAddr;
+mod columns;
+mod order;
+mod panels;
 
 use jiff::Timestamp;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
-use ratatui::widgets::{Sparkline, SparklineBar};
 use serde_json::json;
 
+use super::graph::Graph;
+use super::live::droplet_values;
 use super::plot::Plot;
 use super::{Period, RowSelection, Value, end_with, panel, scrollbar, value};
-use crate::cluster::{Busy, Health, Member, Metric, Oddity, Outliers, Role, Scope, Unit, dollars, elapsed};
+use crate::cluster::{Busy, Member, Metric, Oddity, Outliers, Role, Scope, dollars, elapsed};
 use crate::column::Column;
-use crate::scaling::Level;
-use crate::text::contains_ignoring_case;
+use crate::live::{Anomaly, Gauge, Program};
+use crate::ssh::check_running;
 use crate::tui::export::Records;
-use crate::tui::format::{UNKNOWN, age, fit_name};
+use crate::tui::format::{UNKNOWN, age, fit, fit_name};
 use crate::tui::status::{Status, stale_for};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
-
-/// The narrowest useful chart.
-const MIN_CHART_WIDTH: u16 = 10;
-
-/// The space between two columns.
-const SPACING: u16 = 2;
+use columns::{SPACING, value_width};
+pub use panels::PanelGrid;
 
 /// The most droplets for which the page reserves rows before they exist.
 const MAX_RESERVED: usize = 8;
@@ -37,25 +35,42 @@ pub struct DropletTable<'a> {
     context: &'a Context<'a>,
     members: Vec<&'a Member>,
     outliers: Outliers,
+    is_live_page: bool,
 }
 
 impl<'a> DropletTable<'a> {
-    /// Filters and sorts the droplets.
+    /// Filters and sorts the droplets. By default, the sick one of hundreds is at the top.
     #[must_use]
     pub fn new(context: &'a Context<'a>) -> Self {
-        let wanted = context.filter.trim().to_lowercase();
-        let members = context.cluster.observation.iter().flat_map(|observation| &observation.members);
-        let mut members: Vec<&Member> = members.filter(|member| matches(member, context, &wanted)).collect();
+        Self::sorted_by(context, context.settings.sort.or(Some(Column::Note)))
+    }
+
+    /// Like [`Self::new`], but by default each droplet keeps its place, as panels need.
+    #[must_use]
+    pub fn steady(context: &'a Context<'a>) -> Self {
+        Self::sorted_by(context, context.settings.sort)
+    }
+
+    fn sorted_by(context: &'a Context<'a>, column: Option<Column>) -> Self {
         let all = context.cluster.observation.as_ref().map_or(&[][..], |observation| &observation.members);
         let outliers = Outliers::new(all, observed_at(context), context.cluster.policy.stale_after);
-        let settings = context.settings;
-        // The sick one of hundreds is at the top.
-        let column = settings.sort.unwrap_or(Column::Note);
-        let key = |member| SortKey::new(member, column, context, &outliers);
-        let mut keyed: Vec<(SortKey, &Member)> = members.into_iter().map(|member| (key(member), member)).collect();
-        keyed.sort_by(|(a, _), (b, _)| a.compare(b, settings.is_reversed));
-        members = keyed.into_iter().map(|(_, member)| member).collect();
-        Self { context, members, outliers }
+        let mut members = order::listed(context);
+        if let Some(column) = column {
+            members = order::sort(members, column, context, &outliers);
+        }
+        Self { context, members, outliers, is_live_page: false }
+    }
+
+    /// Uses the columns of the live page instead of the chosen ones.
+    #[must_use]
+    pub fn with_live_columns(self) -> Self {
+        Self { is_live_page: true, ..self }
+    }
+
+    /// Returns the number of droplets.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.members.len()
     }
 
     /// Returns the ids of the droplets.
@@ -109,7 +124,7 @@ impl<'a> DropletTable<'a> {
         if let Column::Metric(metric) = column
             && let Some(area) = chart_area(metric, area)
         {
-            self.draw_charts(frame, area, members, metric);
+            self.draw_charts(frame, area.rows(), members, metric);
         }
     }
 
@@ -151,7 +166,7 @@ impl<'a> DropletTable<'a> {
             Column::Status => self.status(member).into(),
             Column::Role => member.role.word().into(),
             Column::Metric(metric) => {
-                let value = Value::new(context, metric, Some(member)).span(context);
+                let value = Value::of_droplet(context, metric, member).span(context);
                 let padding = usize::from(value_width(metric).min(width)).saturating_sub(value.width());
                 Line::from(vec![" ".repeat(padding).into(), value])
             }
@@ -159,13 +174,18 @@ impl<'a> DropletTable<'a> {
             Column::Price => droplet.size.price.map_or(UNKNOWN.to_owned(), |price| dollars(price.monthly)).into(),
             Column::Address => public_address(member).unwrap_or(UNKNOWN).to_owned().into(),
             Column::Version => fit_name(version(member, context).as_deref().unwrap_or(UNKNOWN), width.into()).into(),
-            Column::Note => Line::styled(self.note(member), context.theme().warning),
+            Column::Note => Line::styled(fit(&self.note(member), width.into()), context.theme().warning),
+            Column::Program => self.activity(member, width).into(),
         }
     }
 
     /// Returns what the droplet is doing. During an outage of the API, this is outdated.
     fn status(&self, member: &Member) -> Span<'static> {
         let (cluster, theme) = (self.context.cluster, self.context.theme());
+        let is_listed = || cluster.observation.as_ref().is_some_and(|seen| seen.member(member.droplet.id).is_some());
+        if self.context.past().is_some() && !is_listed() {
+            return Span::styled("○ removed", theme.label);
+        }
         let status = Status::of_droplet(member, cluster);
         match stale_for(cluster, self.context.now) {
             Some(_) => Span::styled(format!("~ {}", status.text), theme.label),
@@ -174,58 +194,51 @@ impl<'a> DropletTable<'a> {
     }
 
     fn note(&self, member: &Member) -> String {
-        self.outliers.find(member).map_or_else(String::new, Oddity::text)
+        let anomaly = self.context.live.and_then(|live| live.anomalies_of(member.droplet.id).next());
+        anomaly.map(Anomaly::to_string).or_else(|| self.outliers.find(member).map(Oddity::text)).unwrap_or_default()
+    }
+
+    /// Returns its busiest program. Without a sample, returns the age of the API's values and the reason.
+    fn activity(&self, member: &Member, width: u16) -> Span<'static> {
+        let (context, theme) = (self.context, self.context.theme());
+        let Some(live) = context.live.filter(|_| check_running(&member.droplet).is_ok()) else {
+            return Span::styled(UNKNOWN, theme.label);
+        };
+        if let Err(silence) = live.timeline.sample(&member.droplet) {
+            let has_values = Value::of_droplet(context, Metric::Cpu, member).get().is_some();
+            let time = member.last_sample.filter(|_| has_values).map(|at| age(elapsed(at, context.now)));
+            let text = time.map_or_else(|| silence.to_string(), |time| format!("{time} old: {silence}"));
+            return Span::styled(fit(&text, width.into()), theme.label);
+        }
+        let text = fit(&busiest_program(member, context).map_or(UNKNOWN.to_owned(), Program::summary), width.into());
+        let is_runaway = live.anomalies_of(member.droplet.id).any(|anomaly| matches!(anomaly, Anomaly::Runaway { .. }));
+        if is_runaway { Span::styled(text, theme.warning).bold() } else { text.into() }
     }
 
     /// Draws the chart of each droplet. All have the same scale, so that they can be compared.
-    fn draw_charts(&self, frame: &mut Frame, area: Rect, members: &[&Member], metric: Metric) {
+    fn draw_charts(&self, frame: &mut Frame, places: impl Iterator<Item = Rect>, members: &[&Member], metric: Metric) {
         let (context, period) = (self.context, Period::new(self.context));
-        let values = |member: &&Member| {
-            let series = value::series(context.cluster, metric, Some(member))?;
-            let values = period.values(series, area.width.into(), metric.busy());
+        let live = context.live.zip(Gauge::of(metric));
+        let values = |graph: Graph, member: &Member| {
+            if let Some((live, gauge)) = live {
+                return Some(droplet_values(live, graph, gauge, member.droplet.id));
+            }
+            let values = period.values(
+                value::series(context.cluster, metric, Some(member))?,
+                graph.capacity().into(),
+                metric.busy(),
+            );
             Some(end_with(values, Value::new(context, metric, Some(member)).get()))
         };
-        let charts: Vec<Vec<Option<f64>>> = members.iter().map(|member| values(member).unwrap_or_default()).collect();
-        let highest = charts.iter().map(|values| Plot::highest(values)).fold(0.0, f64::max);
-        let limits = MetricLimits::new(metric, &context.cluster.policy);
-        let top = limits.top(highest);
-        for (row, values) in area.rows().zip(&charts) {
-            let bar = |value: &Option<f64>| match *value {
-                Some(value) => SparklineBar::from(eighths(value / top)).style(context.theme().zone(limits.zone(value))),
-                None => SparklineBar::from(None),
-            };
-            frame.render_widget(Sparkline::default().data(values.iter().map(bar)).max(8), row);
+        let graphs = places.map(|place| Graph::new(place, context.options));
+        let charts: Vec<_> = graphs.zip(members).filter_map(|(graph, it)| Some((graph, values(graph, it)?))).collect();
+        let highest = charts.iter().map(|(_, values)| Plot::highest(values)).fold(0.0, f64::max);
+        let is_percent = live.is_some_and(|(_, gauge)| gauge.is_percent());
+        let top = if is_percent { 100.0 } else { MetricLimits::new(metric, &context.cluster.policy).top(highest) };
+        for (graph, values) in charts {
+            graph
+                .draw(frame.buffer_mut(), &values, top, |number| value::style(context, metric, number, live.is_some()));
         }
-    }
-
-    /// Returns the columns that fit, with their widths. Charts share what is left.
-    fn columns(&self, width: u16) -> Vec<(Column, u16)> {
-        // Names are host names, so they are ASCII.
-        let longest = self.members.iter().map(|member| member.droplet.name.len()).max().unwrap_or(0);
-        let name = u16::try_from(longest).unwrap_or(u16::MAX).clamp(8, (width / 4).clamp(8, 28));
-        let fixed = |column: &Column| match column {
-            Column::Name => name,
-            Column::Status => 11,
-            Column::Role | Column::Price => 5,
-            Column::Metric(metric) => value_width(*metric),
-            Column::Age => 4,
-            Column::Address => 15,
-            Column::Note => 24,
-            Column::Version => 17,
-        };
-        let mut columns = self.context.settings.columns.clone().unwrap_or_else(|| self.usual_columns(width));
-        columns.retain(|column| *column != Column::Name);
-        columns.insert(0, Column::Name);
-        let total = |columns: &[Column]| columns.iter().map(|column| fixed(column) + SPACING).sum::<u16>();
-        while columns.len() > 1 && total(&columns) > width + SPACING {
-            columns.pop();
-        }
-        let charts = columns.iter().filter(|column| matches!(column, Column::Metric(_))).count();
-        let left = (width + SPACING).saturating_sub(total(&columns));
-        let share = left / u16::try_from(charts).unwrap_or(1).max(1);
-        let share = if share >= MIN_CHART_WIDTH { share } else { 0 };
-        let extra = |column: &Column| if matches!(column, Column::Metric(_)) { share } else { 0 };
-        columns.iter().map(|column| (*column, fixed(column) + extra(column))).collect()
     }
 
     /// Returns true if a release has left the droplets with different versions.
@@ -236,53 +249,10 @@ impl<'a> DropletTable<'a> {
         let mut images = observation.members.iter().filter(|m| m.role != Role::Guest).map(|m| observation.image_of(m));
         images.next().is_some_and(|first| images.any(|image| image != first))
     }
-
-    /// Returns the status, the metrics that decide about scaling, age and price.
-    fn usual_columns(&self, width: u16) -> Vec<Column> {
-        let decisive: Vec<Metric> = self.context.cluster.policy.metrics().collect();
-        let is_basic = |metric: &Metric| match metric {
-            Metric::Cpu | Metric::Load => true,
-            Metric::Memory => !decisive.contains(&Metric::FreeMemory),
-            _ => false,
-        };
-        // In a large cluster, only the metrics that decide are read.
-        let is_large = self.members.iter().any(|member| !member.is_sampled);
-        let is_shown = |metric: &Metric| {
-            metric.scope() == Scope::Droplet && (decisive.contains(metric) || is_basic(metric) && !is_large)
-        };
-        let room = match width {
-            ..70 => 1,
-            70..140 => 2,
-            _ => 3,
-        };
-        let mut metrics: Vec<Metric> = Metric::ALL.into_iter().filter(is_shown).collect();
-        metrics.sort_by_key(|metric| (!decisive.contains(metric), *metric != Metric::Cpu));
-        metrics.truncate(room);
-        let metrics = metrics.into_iter().map(Column::Metric);
-        let note = (!self.outliers.is_empty()).then_some(Column::Note);
-        std::iter::once(Column::Status)
-            .chain(self.has_versions().then_some(Column::Version))
-            .chain(note)
-            .chain(metrics)
-            .chain([Column::Age, Column::Price])
-            .collect()
-    }
 }
 
-/// Returns a share in eighths. A known value is visible even if it is 0.
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "clamped to a row")]
-fn eighths(share: f64) -> u64 {
-    (share * 8.0).round().clamp(1.0, 8.0) as u64
-}
-
-/// Returns the width of a value in front of its chart, with the sign of an outdated one.
-fn value_width(metric: Metric) -> u16 {
-    match metric.unit() {
-        Unit::Percent => 5,
-        Unit::Plain => 6,
-        Unit::Megabytes => 8,
-        _ => 10,
-    }
+fn busiest_program<'a>(member: &Member, context: &Context<'a>) -> Option<&'a Program> {
+    context.live?.timeline.sample(&member.droplet).ok()?.programs().next()
 }
 
 /// Returns the area of the chart in a column, if there is room for one.
@@ -307,61 +277,6 @@ pub fn public_address(member: &Member) -> Option<&str> {
     member.droplet.public_ip()
 }
 
-/// Searches name, status, role, address and tags.
-fn matches(member: &Member, context: &Context, wanted: &str) -> bool {
-    let contains = |text: &str| contains_ignoring_case(text, wanted);
-    wanted.is_empty()
-        || contains(&member.droplet.name)
-        || contains(&Status::of_droplet(member, context.cluster).text)
-        || contains(member.role.word())
-        || member.droplet.addresses.iter().any(|address| contains(&address.ip))
-        || member.droplet.tags.iter().any(|tag| contains(tag))
-}
-
-/// What a droplet is sorted by. It is calculated once per droplet, because there may be thousands.
-enum SortKey {
-    Number(Option<f64>),
-    Text(String),
-    Address(Option<IpAddr>),
-}
-
-impl SortKey {
-    fn new(member: &Member, column: Column, context: &Context, outliers: &Outliers) -> Self {
-        match column {
-            Column::Name => Self::Text(member.droplet.name.to_lowercase()),
-            Column::Version => Self::Text(version(member, context).unwrap_or_default()),
-            Column::Role => Self::Text(member.role.word().to_owned()),
-            Column::Address => Self::Address(public_address(member).and_then(|address| address.parse().ok())),
-            // The worst first.
-            Column::Status => Self::Number(Some(-f64::from(Status::of_droplet(member, context.cluster).level as u8))),
-            Column::Note => {
-                // Most droplets are healthy, and there may be thousands.
-                let is_well = member.is_active() && member.attached && member.health != Health::Unhealthy;
-                let level = if is_well { Level::Info } else { Status::of_droplet(member, context.cluster).level };
-                let importance =
-                    if level >= Level::Warning { level as u8 } else { outliers.find(member).is_some().into() };
-                Self::Number(Some(-f64::from(importance)))
-            }
-            Column::Metric(metric) => Self::Number(Value::new(context, metric, Some(member)).get()),
-            Column::Age => Self::Number(Some(-(member.droplet.created_at.as_millisecond() as f64))),
-            Column::Price => Self::Number(member.droplet.size.price.map(|price| price.monthly)),
-        }
-    }
-
-    /// Unknown values come last in both directions.
-    fn compare(&self, other: &Self, is_reversed: bool) -> Ordering {
-        let ordering = match (self, other) {
-            (Self::Number(Some(a)), Self::Number(Some(b))) => a.total_cmp(b),
-            (Self::Number(a), Self::Number(b)) => return a.is_none().cmp(&b.is_none()),
-            (Self::Address(Some(a)), Self::Address(Some(b))) => a.cmp(b),
-            (Self::Address(a), Self::Address(b)) => return a.is_none().cmp(&b.is_none()),
-            (Self::Text(a), Self::Text(b)) => a.cmp(b),
-            _ => Ordering::Equal,
-        };
-        if is_reversed { ordering.reverse() } else { ordering }
-    }
-}
-
 /// Returns the droplets as they are listed, with all columns.
 #[must_use]
 pub fn droplet_records(context: &Context) -> Records {
@@ -373,10 +288,11 @@ pub fn droplet_records(context: &Context) -> Records {
             Column::Name => json!(droplet.name),
             Column::Status => json!(Status::of_droplet(member, context.cluster).text),
             Column::Role => json!(member.role),
-            Column::Metric(metric) => json!(Value::new(context, *metric, Some(member)).get()),
+            Column::Metric(metric) => json!(Value::of_droplet(context, *metric, member).get()),
             Column::Age => json!(elapsed(droplet.created_at, observed_at(context)).as_secs()),
             Column::Price => json!(droplet.size.price.map(|price| price.monthly)),
             Column::Address => json!(public_address(member)),
+            Column::Program => json!(busiest_program(member, context).map(|program| &*program.name)),
             Column::Note => json!(table.note(member)),
             Column::Version => json!(version(member, context)),
         };

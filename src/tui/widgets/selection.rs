@@ -13,6 +13,7 @@ pub struct RowSelection {
     /// The first visible row.
     offset: usize,
     visible: usize,
+    visible_ids: Vec<u64>,
 }
 
 impl RowSelection {
@@ -65,7 +66,15 @@ impl RowSelection {
         let last_offset = ids.len().saturating_sub(visible);
         let first = (self.row + 1).saturating_sub(visible);
         self.offset = self.offset.clamp(first, self.row.max(first)).min(last_offset);
-        self.offset..(self.offset + visible).min(ids.len())
+        let rows = self.offset..(self.offset + visible).min(ids.len());
+        self.visible_ids = ids.get(rows.clone()).unwrap_or_default().to_vec();
+        rows
+    }
+
+    /// Returns the ids of the rows that were last drawn.
+    #[must_use]
+    pub fn visible_ids(&self) -> &[u64] {
+        &self.visible_ids
     }
 }
 

@@ -4,7 +4,9 @@ use jiff::Timestamp;
 use ratatui::style::{Style, Stylize};
 use ratatui::text::Span;
 
+use super::live::gauge_style;
 use crate::cluster::{Member, Metric, Reading, Series, elapsed};
+use crate::live::{Gauge, Silence};
 use crate::tui::format::UNKNOWN;
 use crate::tui::status::stale_for;
 use crate::tui::theme::MetricLimits;
@@ -18,6 +20,7 @@ pub struct Value {
     number: Option<f64>,
     /// False if newer data should have arrived by now.
     is_current: bool,
+    is_live: bool,
 }
 
 impl Value {
@@ -38,7 +41,19 @@ impl Value {
         let last =
             || last_sample(series(cluster, metric, member)?).filter(|last| !is_idle && is_recent(last.at, cluster));
         let is_current = stale_for(cluster, context.now).is_none();
-        Self { metric, number: reading.or_else(last).map(|reading| reading.value), is_current }
+        Self { metric, number: reading.or_else(last).map(|reading| reading.value), is_current, is_live: false }
+    }
+
+    /// Returns the live value of a droplet while samples are read. Without a sample, that of the API counts as outdated.
+    #[must_use]
+    pub fn of_droplet(context: &Context, metric: Metric, member: &Member) -> Self {
+        let from_api = || Self::new(context, metric, Some(member));
+        let Some((live, gauge)) = context.live.zip(Gauge::of(metric)) else { return from_api() };
+        match live.timeline.sample(&member.droplet) {
+            Ok(sample) => Self { metric, number: sample.get(gauge), is_current: true, is_live: true },
+            Err(Silence::Gap) => Self { number: None, ..from_api() },
+            Err(_) => Self { is_current: false, ..from_api() },
+        }
     }
 
     /// Returns the value.
@@ -66,8 +81,16 @@ impl Value {
     }
 
     fn style(&self, context: &Context) -> Style {
-        let limits = MetricLimits::new(self.metric, &context.cluster.policy);
-        self.number.map_or(context.theme().label, |value| context.theme().zone(limits.zone(value)))
+        self.number.map_or(context.theme().label, |value| style(context, self.metric, value, self.is_live))
+    }
+}
+
+/// Returns the style of a number, from a live sample or from the API.
+#[must_use]
+pub fn style(context: &Context, metric: Metric, value: f64, is_live: bool) -> Style {
+    match Gauge::of(metric).filter(|_| is_live && metric != Metric::Disk) {
+        Some(gauge) => gauge_style(context.theme(), gauge, value),
+        None => context.theme().zone(MetricLimits::new(metric, &context.cluster.policy).zone(value)),
     }
 }
 

@@ -36,7 +36,13 @@ impl From<TuiError> for Failure {
 }
 
 /// Shows the configured clusters.
-pub fn run(session: &Session, global: &Global, environment: &Environment, console: Console) -> Result<Exit, Failure> {
+pub fn run(
+    session: &Session,
+    first_page: Option<&'static str>,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<Exit, Failure> {
     let config = &session.config;
     let clusters = config.clusters.iter().map(|cluster| ClusterSetup {
         spec: Arc::clone(&cluster.spec),
@@ -54,7 +60,7 @@ pub fn run(session: &Session, global: &Global, environment: &Environment, consol
     let options = with_config(config, options(global, Some(config), environment, console)?);
     let command_flags = ClusterFlags::with_cluster(global, None).to_string();
     let (options, shown) =
-        watch::channel(Options { cluster: config.selected(), shows_clusters, command_flags, ..options });
+        watch::channel(Options { cluster: config.selected(), shows_clusters, first_page, command_flags, ..options });
     let runtime = runtime()?;
     let handle = start(&runtime, Arc::clone(&session.client), setup);
     let flags = Flags { any_cluster: true, ..global.flags.clone() };
@@ -166,8 +172,9 @@ fn describe_theme_error(error: &ThemeError, config: Option<&Config>) -> String {
 /// Adds the settings of a configuration that the demo uses as well.
 pub fn with_config(config: &Config, options: Options) -> Options {
     let mouse = options.mouse || config.mouse;
+    let has_braille = options.has_braille && config.charts == "braille";
     let (columns, ssh) = (config.columns.clone(), config.ssh.clone());
-    Options { keymap: config.keymap.clone(), columns, mouse, ssh, ..options }
+    Options { keymap: config.keymap.clone(), columns, mouse, ssh, is_live: config.live, has_braille, ..options }
 }
 
 /// The runtime of the worker. One thread is enough, since the worker mostly waits for the API.

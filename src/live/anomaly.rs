@@ -1,0 +1,164 @@
+//! Finds what is odd about a droplet. Each rule needs a lasting difference, so that a healthy cluster has no anomaly.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Disk, Gauge, KEPT_S, LiveSample, Program, Scan, Timeline, Track, format_bytes};
+use crate::cluster::{DropletId, Role, format_duration};
+
+/// A runaway program uses this many vCPUs more than on other droplets, and twice as many, for this long.
+const RUNAWAY_CORES: f64 = 0.4;
+const RUNAWAY_S: u64 = 6;
+const SATURATED_PERCENT: f64 = 90.0;
+const MEMORY_DISTANCE_PERCENT: f64 = 20.0;
+const STOLEN_PERCENT: f64 = 10.0;
+const STOLEN_S: i64 = 10;
+const OOM_SHOWN_S: i64 = 300;
+/// A disk fills if each of three such periods would fill it soon. Copying one large file does not count.
+const FILLING_PERIOD_S: i64 = 20;
+const FULL_SOON_S: f64 = 1800.0;
+
+/// Something odd about a droplet.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Anomaly {
+    OomKill { ago: Duration },
+    DiskFull(Disk),
+    InodesUsed { path: String, percent: f64 },
+    DiskFills { path: String, minutes_left: f64 },
+    Runaway { program: Program, time: Duration, usual_percent: Option<f64> },
+    LowMemory { percent: f64, largest: Program },
+    StolenCpu { percent: f64 },
+}
+
+impl Anomaly {
+    /// Returns true if something has failed or is about to, instead of being slow.
+    pub fn is_severe(&self) -> bool {
+        matches!(self, Self::OomKill { .. } | Self::DiskFull(_) | Self::InodesUsed { .. })
+    }
+}
+
+impl fmt::Display for Anomaly {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::OomKill { ago } => write!(f, "out of memory: a process was killed {} ago", format_duration(*ago)),
+            Self::DiskFull(disk) => f.write_str(&disk.summary()),
+            Self::InodesUsed { path, percent } => write!(f, "{path} has used {percent:.0}% of its inodes"),
+            Self::DiskFills { path, minutes_left } => write!(f, "{path} will be full in about {minutes_left:.0}m"),
+            Self::Runaway { program, time, usual_percent } => {
+                write!(f, "{} CPU for {}", program.summary(), format_duration(*time))?;
+                usual_percent.map_or(Ok(()), |usual| write!(f, ", {usual:.0}% on the others"))
+            }
+            Self::LowMemory { percent, largest } => {
+                let size = format_bytes(f64::from(largest.memory_kib) * 1024.0);
+                write!(f, "memory is {percent:.0}% full: {} has {size}", largest.name)
+            }
+            Self::StolenCpu { percent } => write!(f, "{percent:.0}% of its CPU is stolen by the host"),
+        }
+    }
+}
+
+/// Returns the anomalies of the shown second, the severe ones first.
+pub fn find_anomalies(
+    timeline: &Timeline,
+    boot_time: Duration,
+    full_percent: Option<f64>,
+) -> Vec<(DropletId, Anomaly)> {
+    let peers: Vec<&LiveSample> =
+        timeline.samples().map(|(_, sample)| sample).filter(|sample| sample.is_serving).collect();
+    let mut found = Vec::new();
+    for (track, sample) in timeline.samples() {
+        let suspect = Suspect { track, sample, peers: &peers };
+        let mut anomalies = vec![suspect.oom_kill()];
+        anomalies.extend(sample.disks.iter().map(|disk| full_disk(disk, full_percent?)));
+        if sample.has_booted(boot_time) {
+            let filling = full_percent.and_then(|_| sample.disks.iter().find_map(|disk| suspect.filling(disk)));
+            let runaway = sample.programs().take(3).find_map(|program| suspect.runaway(program));
+            anomalies.extend([filling, runaway, suspect.low_memory(), suspect.stolen_cpu()]);
+        }
+        found.extend(anomalies.into_iter().flatten().map(|anomaly| (track.member.droplet.id, anomaly)));
+    }
+    found.sort_by_key(|(_, anomaly)| !anomaly.is_severe());
+    found
+}
+
+fn full_disk(disk: &Disk, full_percent: f64) -> Option<Anomaly> {
+    if disk.percent() >= full_percent {
+        return Some(Anomaly::DiskFull(disk.clone()));
+    }
+    let percent = disk.inodes_percent.filter(|percent| *percent >= full_percent)?;
+    Some(Anomaly::InodesUsed { path: disk.path.clone(), percent })
+}
+
+/// A droplet, and those that it is compared with.
+struct Suspect<'a> {
+    track: &'a Track,
+    sample: &'a LiveSample,
+    peers: &'a [&'a LiveSample],
+}
+
+impl Suspect<'_> {
+    fn recent(&self, seconds: i64) -> impl Iterator<Item = &LiveSample> {
+        self.track.before(self.sample.second, seconds)
+    }
+
+    /// Returns the median of the other droplets.
+    fn usual(&self, value: impl Fn(&LiveSample) -> Option<f64>) -> Option<f64> {
+        let others = self.peers.iter().filter(|peer| !std::ptr::eq(**peer, self.sample));
+        let mut values: Vec<f64> = others.filter_map(|peer| value(peer)).collect();
+        values.sort_by(f64::total_cmp);
+        values.get(values.len() / 2).copied()
+    }
+
+    fn oom_kill(&self) -> Option<Anomaly> {
+        let kill = self.recent(OOM_SHOWN_S).find(|sample| sample.get(Gauge::OomKills) > Some(0.0))?;
+        Some(Anomaly::OomKill { ago: Duration::from_secs(self.sample.second.abs_diff(kill.second).max(1)) })
+    }
+
+    fn filling(&self, disk: &Disk) -> Option<Anomaly> {
+        let available = |periods: i64| {
+            let sample = self.track.at(self.sample.second - periods * FILLING_PERIOD_S)?;
+            Some(sample.disks.iter().find(|earlier| earlier.path == disk.path)?.available_bytes)
+        };
+        let written = |period| Some(available(period + 1)? - available(period)?);
+        let least = written(0)?.min(written(1)?).min(written(2)?);
+        let seconds_left = disk.available_bytes / least * FILLING_PERIOD_S as f64;
+        (least > 0.0 && seconds_left < FULL_SOON_S)
+            .then(|| Anomaly::DiskFills { path: disk.path.clone(), minutes_left: (seconds_left / 60.0).ceil() })
+    }
+
+    fn runaway(&self, program: &Program) -> Option<Anomaly> {
+        let name = &*program.name;
+        let scan = self.sample.scan.as_ref().filter(|scan| scan.busy_cores(name) >= RUNAWAY_CORES)?;
+        let usual = self.usual(|peer| Some(peer.scan.as_ref()?.busy_cores(name)));
+        // A base droplet may have jobs of its own. Like those of a single droplet, they only matter if nothing is left.
+        let is_own_job = usual.is_none_or(|usual| usual <= 0.0 && self.track.member.role == Role::Base);
+        if is_own_job && self.recent(3).any(|sample| sample.get(Gauge::Cpu) < Some(SATURATED_PERCENT)) {
+            return None;
+        }
+        let limit = usual.map_or(RUNAWAY_CORES, |usual| (usual + RUNAWAY_CORES).max(usual * 2.0));
+        let is_above = |scan: &&Arc<Scan>| scan.busy_cores(name) >= limit;
+        let first = self.recent(KEPT_S).map_while(|sample| sample.scan.as_ref().filter(is_above)).last()?;
+        let seconds = scan.seconds.1.abs_diff(first.seconds.0);
+        (seconds >= RUNAWAY_S).then(|| Anomaly::Runaway {
+            program: program.clone(),
+            time: Duration::from_secs(seconds),
+            usual_percent: usual.map(|cores| cores / scan.cores * 100.0),
+        })
+    }
+
+    fn low_memory(&self) -> Option<Anomaly> {
+        let percent = self.sample.get(Gauge::Memory).filter(|percent| *percent >= SATURATED_PERCENT)?;
+        let limit = self.usual(|peer| peer.get(Gauge::Memory))? + MEMORY_DISTANCE_PERCENT;
+        let largest = self.sample.programs().max_by_key(|program| program.memory_kib)?.clone();
+        let is_lasting = self.recent(5).all(|sample| sample.get(Gauge::Memory) >= Some(limit));
+        is_lasting.then_some(Anomaly::LowMemory { percent, largest })
+    }
+
+    fn stolen_cpu(&self) -> Option<Anomaly> {
+        let values = self.recent(STOLEN_S).filter_map(|sample| sample.get(Gauge::Steal));
+        let high: Vec<f64> = values.filter(|percent| *percent >= STOLEN_PERCENT).collect();
+        let count = high.len() as f64;
+        (count >= STOLEN_S as f64 * 0.7).then(|| Anomaly::StolenCpu { percent: high.iter().sum::<f64>() / count })
+    }
+}

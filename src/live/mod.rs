@@ -1,0 +1,19 @@
+//! A sample of each droplet every second, with its programs.
+//!
+//! A [`LiveSource`] reads one droplet. `remote` does that over SSH with `assets/probe.sh`, whose counters `parse` turns into a
+//! `sample`. The `sampler` reads many droplets, and `timeline` keeps their last 15 minutes. `programs` and `anomaly` compare them.
+
+mod anomaly;
+mod parse;
+mod programs;
+mod remote;
+mod sample;
+mod sampler;
+mod timeline;
+
+pub(crate) use anomaly::{Anomaly, find_anomalies};
+pub(crate) use programs::{ProgramTotal, sum_programs};
+pub use sample::{Disk, Gauge, LiveSample, Program, Scan};
+pub(crate) use sample::{SCAN_INTERVAL_S, format_bytes};
+pub use sampler::{LiveBatch, LiveSink, LiveSource, LiveUpdate, Sampler};
+pub(crate) use timeline::{KEPT_S, Silence, Timeline, Track};

@@ -1,0 +1,66 @@
+//! Runs the probe on a droplet over SSH, and connects again if that fails.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tokio::time::timeout;
+
+use super::parse::ProbeParser;
+use super::{LiveSink, LiveSource};
+use crate::cluster::Droplet;
+use crate::ssh::{Reconnect, RemoteProcess, Ssh, SshError, join_for_any_shell};
+
+const PROBE: &str = include_str!("../../assets/probe.sh");
+/// An overloaded droplet responds late, and another login would only add to its load.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_RESPONSE_BYTES: usize = 16 * 1024;
+const MAX_RESPONSES_WITHOUT_SAMPLE: usize = 3;
+
+impl LiveSource for Ssh {
+    fn sample(&self, droplet: Droplet, mut sink: LiveSink) -> BoxFuture<'static, ()> {
+        let ssh = self.clone();
+        Box::pin(async move {
+            let mut reconnect = Reconnect::default();
+            loop {
+                let Err(error) = connect(&ssh, &droplet, &mut sink).await;
+                sink.fail(error);
+                reconnect.wait().await;
+            }
+        })
+    }
+}
+
+/// Reports samples until the connection fails. Only one request is pending at a time.
+async fn connect(ssh: &Ssh, droplet: &Droplet, sink: &mut LiveSink) -> Result<Infallible, SshError> {
+    let script: Vec<&str> = PROBE.lines().map(str::trim).filter(|line| !line.starts_with('#')).collect();
+    let command = format!("exec {}", join_for_any_shell(&["sh", "-c", &script.join("\n")]));
+    let (mut probe, mut parser) = (ssh.start_stream(droplet, &command).await?, ProbeParser::default());
+    let mut useless = 0;
+    while useless < MAX_RESPONSES_WITHOUT_SAMPLE {
+        let second = sink.next_second().await;
+        let response = timeout(RESPONSE_TIMEOUT, request(&mut probe, &mut parser, second)).await;
+        response.map_err(|_| SshError::NoResponse(RESPONSE_TIMEOUT))??;
+        useless += 1;
+        if let Some(sample) = parser.finish(sink.second()) {
+            useless = 0;
+            sink.send(sample);
+        }
+    }
+    Err(SshError::Connection("cannot read /proc there".to_owned()))
+}
+
+async fn request(probe: &mut RemoteProcess, parser: &mut ProbeParser, second: i64) -> Result<(), SshError> {
+    probe.send(&parser.request(second)).await;
+    parser.message = None;
+    let mut room = MAX_RESPONSE_BYTES;
+    while let Some(line) = probe.output.next_part(room).await {
+        room = room
+            .checked_sub(line.len() + 1)
+            .ok_or_else(|| SshError::Connection("the response is too long".to_owned()))?;
+        if parser.read(&line) {
+            return Ok(());
+        }
+    }
+    Err(SshError::Connection(parser.message.take().unwrap_or_else(|| "connection lost".to_owned())))
+}

@@ -1,0 +1,109 @@
+//! What keys do on every page.
+
+use std::time::Duration;
+
+use super::App;
+use crate::cluster::{DropletId, Role};
+use crate::keymap::KeyAction;
+use crate::scaling::{Level, OperationKind};
+use crate::tui::overlays::{
+    Confirm, Help, LimitsDialog, Question, SnapshotList, choose_copy, choose_export, confirm, palette, take_back,
+};
+use crate::tui::view::{Context, Effect, Settings, Task};
+use crate::worker::Command;
+
+impl App {
+    /// What a key does unless the view in front handles it.
+    pub(super) fn default_effects(&mut self, action: KeyAction) -> Vec<Effect> {
+        match action {
+            KeyAction::QuitNow => return vec![Task::Quit.into()],
+            KeyAction::Suspend => return vec![Task::Suspend.into()],
+            KeyAction::Redraw => return vec![Task::Redraw.into()],
+            KeyAction::Back if self.overlay.is_some() => return vec![Effect::Close],
+            _ if self.overlay.is_some() => return Vec::new(),
+            _ => {}
+        }
+        let context = self.context();
+        let (cluster, count) = (context.settings.cluster, context.state.clusters.len());
+        let page = &self.pages[self.pages.len() - 1];
+        match action {
+            KeyAction::Operate(key) => {
+                // Only clones can be removed, so that dropscale chooses one if another droplet is selected.
+                let is_selected = |id: &DropletId| key != OperationKind::DOWN.key || is_clone(&context, *id);
+                confirm(key, page.view.droplet().filter(is_selected))
+            }
+            KeyAction::ToggleAuto if context.cluster.auto => vec![Command::Auto { cluster, on: false }.into()],
+            KeyAction::ToggleAuto => vec![Effect::Show(Box::new(Confirm::new(Question::Auto)))],
+            KeyAction::Limits => vec![Effect::Show(Box::new(LimitsDialog::new(&context)))],
+            KeyAction::TakeBack => take_back(&context),
+            KeyAction::NewRelease => {
+                vec![Command::Refresh { cluster }.into(), Effect::Show(Box::new(SnapshotList::new(&context)))]
+            }
+            KeyAction::Back if !page.filter.is_empty() => vec![Effect::SetFilter(String::new())],
+            KeyAction::Back => vec![Effect::Close],
+            KeyAction::Page(name) if name == page.name => vec![Effect::Close],
+            KeyAction::Page(name) => {
+                self.open_page(name);
+                Vec::new()
+            }
+            KeyAction::StopLive => self.stop_live(),
+            KeyAction::Copy => choose_copy(page.view.copy(&context)),
+            KeyAction::Export => match page.view.export(&context) {
+                Some((name, records)) => vec![Effect::Show(Box::new(choose_export(&context, &name, records)))],
+                None => vec![Effect::Toast(Level::Info, "There is nothing to save here yet".to_owned())],
+            },
+            KeyAction::Ssh => vec![open_ssh(&context, page.view.droplet())],
+            KeyAction::Logs => vec![Effect::ShowLogs(page.view.log_scope(&context))],
+            KeyAction::OnlyErrors | KeyAction::LogDroplet => {
+                vec![Effect::Press(KeyAction::Logs), Effect::Press(action)]
+            }
+            KeyAction::Refresh => {
+                vec![Command::Refresh { cluster }.into(), Effect::Toast(Level::Info, "Refreshing …".to_owned())]
+            }
+            KeyAction::Pause => {
+                self.set_paused(!self.shared.is_paused);
+                Vec::new()
+            }
+            KeyAction::ShorterRange => next_range(context.settings.range, false),
+            KeyAction::LongerRange => next_range(context.settings.range, true),
+            KeyAction::NextCluster => vec![Effect::SelectCluster((cluster + 1) % count)],
+            KeyAction::PreviousCluster => vec![Effect::SelectCluster((cluster + count - 1) % count)],
+            KeyAction::Cluster(index) if index < count => vec![Effect::SelectCluster(index)],
+            KeyAction::Palette => vec![Effect::Show(Box::new(palette(&context)))],
+            KeyAction::Help => vec![Effect::Show(Box::<Help>::default())],
+            KeyAction::Quit if self.stops_something() => vec![Effect::Show(Box::new(Confirm::new(Question::Quit)))],
+            KeyAction::Quit => vec![Task::Quit.into()],
+            action => {
+                let droplet = page.view.droplet();
+                self.change_demo(action, droplet)
+            }
+        }
+    }
+
+    /// Returns true if an operation or autoscaling stops with the program.
+    pub(super) fn stops_something(&self) -> bool {
+        !self.latest.demo && self.latest.clusters.iter().any(|cluster| cluster.is_operating() || cluster.auto)
+    }
+}
+
+fn is_clone(context: &Context, id: DropletId) -> bool {
+    let member = context.cluster.observation.as_ref().and_then(|observation| observation.member(id));
+    member.is_some_and(|member| member.role == Role::Clone)
+}
+
+fn next_range(current: Duration, is_longer: bool) -> Vec<Effect> {
+    let mut ranges = Settings::RANGES.into_iter().map(|(_, range)| range);
+    let next = if is_longer { ranges.find(|range| *range > current) } else { ranges.rfind(|range| *range < current) };
+    let limit = if is_longer { "longest" } else { "shortest" };
+    let toast = || Effect::Toast(Level::Info, format!("This is the {limit} period"));
+    vec![next.map_or_else(toast, Effect::SetRange)]
+}
+
+fn open_ssh(context: &Context, droplet: Option<DropletId>) -> Effect {
+    let explain = |text: &str| Effect::Toast(Level::Info, text.to_owned());
+    match droplet.and_then(|id| context.cluster.observation.as_ref()?.droplet(id)) {
+        _ if context.state.demo => explain("The demo's droplets have no SSH server"),
+        None => explain("Select a droplet first"),
+        Some(droplet) => Task::Ssh(Box::new(droplet.clone())).into(),
+    }
+}

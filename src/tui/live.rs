@@ -1,0 +1,58 @@
+//! The live samples that pages show, and those that wait for the end of a pause.
+
+use std::collections::VecDeque;
+
+use jiff::Timestamp;
+
+use crate::cluster::DropletId;
+use crate::live::{Anomaly, KEPT_S, LiveBatch, Timeline, find_anomalies};
+use crate::worker::ClusterState;
+
+/// The live samples of the selected cluster.
+pub struct Live {
+    pub timeline: Timeline,
+    /// What is odd in the shown second.
+    pub anomalies: Vec<(DropletId, Anomaly)>,
+    /// The scale of charts. A character has two dots side by side.
+    pub seconds_per_dot: i64,
+    waiting: VecDeque<LiveBatch>,
+}
+
+impl Default for Live {
+    fn default() -> Self {
+        Self { timeline: Timeline::default(), anomalies: Vec::new(), seconds_per_dot: 1, waiting: VecDeque::new() }
+    }
+}
+
+impl Live {
+    pub fn receive(&mut self, batch: LiveBatch) {
+        self.waiting.drain(..self.waiting.partition_point(|older| older.second < batch.second - KEPT_S));
+        self.waiting.push_back(batch);
+    }
+
+    pub fn show_newest(&mut self, cluster: &ClusterState) {
+        self.move_by(i64::MAX, cluster);
+    }
+
+    /// Shows an earlier or a later second, also one that has arrived during the pause.
+    pub fn move_by(&mut self, seconds: i64, cluster: &ClusterState) {
+        let second = self.timeline.second.saturating_add(seconds);
+        let due = self.waiting.partition_point(|batch| batch.second <= second);
+        // After a long pause, the next second that was kept is much later.
+        let due = if second > self.timeline.newest() { due.max(1).min(self.waiting.len()) } else { due };
+        let due: Vec<LiveBatch> = self.waiting.drain(..due).collect();
+        let second = due.last().map_or(second, |batch| batch.second);
+        due.into_iter().for_each(|batch| self.timeline.add(batch));
+        self.timeline.show(second);
+        self.anomalies = find_anomalies(&self.timeline, cluster.spec.timing.boot, cluster.policy.warn_disk);
+    }
+
+    /// Returns the time of the shown second, once there is one.
+    pub fn moment(&self) -> Option<Timestamp> {
+        Timestamp::from_second(self.timeline.second).ok().filter(|_| self.timeline.second > 0)
+    }
+
+    pub fn anomalies_of(&self, id: DropletId) -> impl Iterator<Item = &Anomaly> {
+        self.anomalies.iter().filter(move |(other, _)| *other == id).map(|(_, anomaly)| anomaly)
+    }
+}

@@ -1,0 +1,97 @@
+//! The page of all droplets. The dashboard and the live page contain it, so that the same keys work on their droplets.
+
+use ratatui::Frame;
+use ratatui::layout::Rect;
+
+use super::droplet::{DropletPage, copyable_texts};
+use crate::cluster::DropletId;
+use crate::keymap::KeyAction;
+use crate::tui::export::Records;
+use crate::tui::overlays::{Filter, choose_columns, choose_sorting};
+use crate::tui::view::{Context, Effect, Hint, Target, View};
+use crate::tui::widgets::{DropletTable, PanelGrid, RowSelection, droplet_records};
+
+/// Droplets, one of which is selected.
+#[derive(Default)]
+pub struct DropletsPage {
+    selection: RowSelection,
+    has_panels: bool,
+}
+
+impl DropletsPage {
+    /// Draws the droplets as rows.
+    pub fn draw_rows(&mut self, frame: &mut Frame, area: Rect, table: &DropletTable) {
+        self.has_panels = false;
+        table.draw(frame, area, &mut self.selection);
+    }
+
+    /// Draws the droplets as panels.
+    pub fn draw_panels(&mut self, frame: &mut Frame, area: Rect, context: &Context, grid: PanelGrid) {
+        self.has_panels = true;
+        DropletTable::steady(context).draw_panels(frame, area, grid, &mut self.selection);
+    }
+
+    fn open_selected(&self) -> Vec<Effect> {
+        let page = self.droplet().map(|id| Effect::Open(Box::new(DropletPage::new(id))));
+        page.into_iter().collect()
+    }
+}
+
+/// Returns the hint for the key that goes back.
+pub fn back_hint(context: &Context) -> Hint {
+    (KeyAction::Back, if context.filter.is_empty() { "back" } else { "clear filter" })
+}
+
+impl View for DropletsPage {
+    fn hints(&self, context: &Context) -> Vec<Hint> {
+        vec![
+            back_hint(context),
+            (KeyAction::Open, "details"),
+            (KeyAction::Filter, "filter"),
+            (KeyAction::Sort, "sort"),
+            (KeyAction::Ssh, "ssh"),
+            (KeyAction::Logs, "logs"),
+        ]
+    }
+
+    fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
+        let ids = if self.has_panels { DropletTable::steady(context) } else { DropletTable::new(context) }.ids();
+        self.selection.update(&ids);
+        match action {
+            KeyAction::Open => Some(self.open_selected()),
+            KeyAction::Filter => Some(vec![Effect::Show(Box::new(Filter::new(context)))]),
+            KeyAction::Sort => Some(vec![Effect::Show(Box::new(choose_sorting(context)))]),
+            KeyAction::Columns => Some(vec![Effect::Show(Box::new(choose_columns()))]),
+            _ => self.selection.handle_key(action, &ids).then(Vec::new),
+        }
+    }
+
+    fn click(&mut self, target: Target, _context: &Context) -> Vec<Effect> {
+        match target {
+            Target::Row(id) if self.selection.select(id) => self.open_selected(),
+            Target::Column(column) => vec![Effect::Sort(column)],
+            _ => Vec::new(),
+        }
+    }
+
+    fn droplet(&self) -> Option<DropletId> {
+        self.selection.id().map(DropletId)
+    }
+
+    fn visible_droplets(&self) -> Vec<DropletId> {
+        self.selection.visible_ids().iter().copied().map(DropletId).collect()
+    }
+
+    fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {
+        // The address, or the name as long as there is none.
+        self.droplet().and_then(|id| context.member(id)).map(copyable_texts).into_iter().flatten().take(1).collect()
+    }
+
+    fn export(&self, context: &Context) -> Option<(String, Records)> {
+        Some(("droplets".to_owned(), droplet_records(context)))
+    }
+
+    fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+        self.draw_rows(frame, area, &DropletTable::new(context));
+    }
+}

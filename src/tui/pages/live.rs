@@ -1,0 +1,111 @@
+//! What each droplet does this second: what is odd, charts of the cluster, a panel or a row for each droplet, and the programs.
+
+use ratatui::Frame;
+use ratatui::layout::{Constraint, Layout, Rect};
+use ratatui::widgets::Paragraph;
+
+use super::droplets::{DropletsPage, back_hint};
+use crate::cluster::DropletId;
+use crate::keymap::KeyAction;
+use crate::live::Gauge;
+use crate::tui::export::Records;
+use crate::tui::view::{Context, Effect, Hint, Target, View};
+use crate::tui::widgets::live::{draw_chart, move_in_time, notices, time_hints, zoom};
+use crate::tui::widgets::{DropletTable, PanelGrid, draw_program_totals};
+
+/// From this width on, the programs are beside the rows.
+const WIDE: u16 = 170;
+const PROGRAMS_WIDTH: u16 = 76;
+
+/// The charts of the cluster, each with the width of the page from which on it is shown.
+const CHARTS: [(Gauge, u16); 4] =
+    [(Gauge::Cpu, 0), (Gauge::Outbound, 70), (Gauge::Connections, 110), (Gauge::Memory, WIDE)];
+
+/// The live page.
+#[derive(Default)]
+pub struct LivePage {
+    droplets: DropletsPage,
+}
+
+impl View for LivePage {
+    fn hints(&self, context: &Context) -> Vec<Hint> {
+        let demo = context.state.demo.then_some((KeyAction::Runaway, "runaway"));
+        let rest = [
+            (KeyAction::Open, "details"),
+            (KeyAction::Ssh, "ssh"),
+            (KeyAction::Logs, "logs"),
+            (KeyAction::ShorterRange, ""),
+            (KeyAction::LongerRange, "zoom"),
+            (KeyAction::Filter, "filter"),
+            (KeyAction::Sort, "sort"),
+        ];
+        [back_hint(context)].into_iter().chain(time_hints(context).iter().copied()).chain(demo).chain(rest).collect()
+    }
+
+    fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
+        let own = move_in_time(action, context).or_else(|| zoom(action, context.live?));
+        own.or_else(|| self.droplets.handle_key(action, context))
+    }
+
+    fn click(&mut self, target: Target, context: &Context) -> Vec<Effect> {
+        self.droplets.click(target, context)
+    }
+
+    fn droplet(&self) -> Option<DropletId> {
+        self.droplets.droplet()
+    }
+
+    fn visible_droplets(&self) -> Vec<DropletId> {
+        self.droplets.visible_droplets()
+    }
+
+    fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {
+        self.droplets.copy(context)
+    }
+
+    fn export(&self, context: &Context) -> Option<(String, Records)> {
+        self.droplets.export(context)
+    }
+
+    fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+        let Some(live) = context.live else { return };
+        // Notices take their rows from the charts, so that the droplets stay where they are.
+        let top = Constraint::Length((area.height / 4).clamp(3, 12));
+        let [top, rest] =
+            Layout::vertical([top, Constraint::Fill(1)]).spacing(u16::from(area.height >= 20)).areas(area);
+        draw_top(frame, top, context);
+        let table = DropletTable::new(context).with_live_columns();
+        let least_programs = if rest.height < 12 { 0 } else { (rest.height / 4).max(5) };
+        // Only the rows have a heading that names the filter.
+        let grid = PanelGrid::new(table.count(), rest.width, rest.height - least_programs)
+            .filter(|_| context.filter.is_empty());
+        let rows =
+            u16::try_from(table.count().max(1) + 1 + usize::from(!context.filter.is_empty())).unwrap_or(u16::MAX);
+        let layout = match grid {
+            Some(grid) => Layout::vertical([Constraint::Length(grid.height()), Constraint::Fill(1)]),
+            None if rest.width >= WIDE => {
+                Layout::horizontal([Constraint::Fill(1), Constraint::Length(PROGRAMS_WIDTH)]).spacing(3)
+            }
+            None => Layout::vertical([Constraint::Length(rows.min(rest.height - least_programs)), Constraint::Fill(1)])
+                .spacing(u16::from(least_programs > 0)),
+        };
+        let [droplets, programs] = layout.areas(rest);
+        match grid {
+            Some(grid) => self.droplets.draw_panels(frame, droplets, context, grid),
+            None => self.droplets.draw_rows(frame, droplets, &table),
+        }
+        draw_program_totals(frame, programs, context, live);
+    }
+}
+
+fn draw_top(frame: &mut Frame, area: Rect, context: &Context) {
+    let lines = notices(context, None, usize::from(area.height / 2).min(3));
+    let height = Constraint::Length(u16::try_from(lines.len()).unwrap_or(0));
+    let [text, charts] = Layout::vertical([height, Constraint::Fill(1)]).areas(area);
+    frame.render_widget(Paragraph::new(lines), text);
+    let gauges = || CHARTS.into_iter().filter(|(_, from)| area.width >= *from).map(|(gauge, _)| gauge);
+    let widths = gauges().map(|gauge| Constraint::Fill(if gauge == Gauge::Cpu { 2 } else { 1 }));
+    for (gauge, place) in gauges().zip(Layout::horizontal(widths).spacing(2).split(charts).iter()) {
+        draw_chart(frame, *place, context, gauge, None);
+    }
+}

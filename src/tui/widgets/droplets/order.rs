@@ -1,0 +1,100 @@
+//! Which droplets are listed, and in which order.
+
+use std::cmp::Ordering;
+use std::net::IpAddr;
+
+use super::{busiest_program, public_address, version};
+use crate::cluster::{Health, Member, Outliers};
+use crate::column::Column;
+use crate::scaling::Level;
+use crate::text::contains_ignoring_case;
+use crate::tui::status::Status;
+use crate::tui::view::Context;
+use crate::tui::widgets::Value;
+use crate::tui::widgets::live::level;
+
+/// Returns the droplets that match the filter. In the past, these are the droplets of that moment.
+pub(super) fn listed<'a>(context: &Context<'a>) -> Vec<&'a Member> {
+    let Some(observation) = context.cluster.observation.as_deref() else { return Vec::new() };
+    let mut members: Vec<&Member> = observation.members.iter().collect();
+    if let Some(live) = context.past() {
+        members.retain(|member| member.droplet.created_at.as_second() <= live.timeline.second);
+        let sampled = live.timeline.samples().map(|(track, _)| &*track.member);
+        members.extend(sampled.filter(|member| observation.member(member.droplet.id).is_none()));
+    }
+    let wanted = context.filter.trim().to_lowercase();
+    members.retain(|member| matches(member, context, &wanted));
+    members
+}
+
+pub(super) fn sort<'a>(
+    members: Vec<&'a Member>,
+    column: Column,
+    context: &Context,
+    outliers: &Outliers,
+) -> Vec<&'a Member> {
+    let key = |member| SortKey::new(member, column, context, outliers);
+    let mut keyed: Vec<(SortKey, &Member)> = members.into_iter().map(|member| (key(member), member)).collect();
+    keyed.sort_by(|(a, _), (b, _)| a.compare(b, context.settings.is_reversed));
+    keyed.into_iter().map(|(_, member)| member).collect()
+}
+
+/// Searches name, status, role, address and tags.
+fn matches(member: &Member, context: &Context, wanted: &str) -> bool {
+    let contains = |text: &str| contains_ignoring_case(text, wanted);
+    wanted.is_empty()
+        || contains(&member.droplet.name)
+        || contains(&Status::of_droplet(member, context.cluster).text)
+        || contains(member.role.word())
+        || member.droplet.addresses.iter().any(|address| contains(&address.ip))
+        || member.droplet.tags.iter().any(|tag| contains(tag))
+}
+
+/// What a droplet is sorted by. It is calculated once per droplet, because there may be thousands.
+enum SortKey {
+    Number(Option<f64>),
+    Text(String),
+    Address(Option<IpAddr>),
+}
+
+impl SortKey {
+    fn new(member: &Member, column: Column, context: &Context, outliers: &Outliers) -> Self {
+        match column {
+            Column::Name => Self::Text(member.droplet.name.to_lowercase()),
+            Column::Version => Self::Text(version(member, context).unwrap_or_default()),
+            Column::Program => {
+                Self::Text(busiest_program(member, context).map(|it| it.name.to_string()).unwrap_or_default())
+            }
+            Column::Role => Self::Text(member.role.word().to_owned()),
+            Column::Address => Self::Address(public_address(member).and_then(|address| address.parse().ok())),
+            // The worst first.
+            Column::Status => Self::Number(Some(-f64::from(Status::of_droplet(member, context.cluster).level as u8))),
+            Column::Note => {
+                // Most droplets are healthy, and there may be thousands.
+                let is_well = member.is_active() && member.attached && member.health != Health::Unhealthy;
+                let status = if is_well { Level::Info } else { Status::of_droplet(member, context.cluster).level };
+                let anomalies = context.live.into_iter().flat_map(|live| live.anomalies_of(member.droplet.id));
+                let level = anomalies.map(level).fold(status, Level::max);
+                let importance =
+                    if level >= Level::Warning { level as u8 } else { outliers.find(member).is_some().into() };
+                Self::Number(Some(-f64::from(importance)))
+            }
+            Column::Metric(metric) => Self::Number(Value::of_droplet(context, metric, member).get()),
+            Column::Age => Self::Number(Some(-(member.droplet.created_at.as_millisecond() as f64))),
+            Column::Price => Self::Number(member.droplet.size.price.map(|price| price.monthly)),
+        }
+    }
+
+    /// Unknown values come last in both directions.
+    fn compare(&self, other: &Self, is_reversed: bool) -> Ordering {
+        let ordering = match (self, other) {
+            (Self::Number(Some(a)), Self::Number(Some(b))) => a.total_cmp(b),
+            (Self::Number(a), Self::Number(b)) => return a.is_none().cmp(&b.is_none()),
+            (Self::Address(Some(a)), Self::Address(Some(b))) => a.cmp(b),
+            (Self::Address(a), Self::Address(b)) => return a.is_none().cmp(&b.is_none()),
+            (Self::Text(a), Self::Text(b)) => a.cmp(b),
+            _ => Ordering::Equal,
+        };
+        if is_reversed { ordering.reverse() } else { ordering }
+    }
+}

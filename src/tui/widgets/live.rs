@@ -1,0 +1,188 @@
+//! What the pages with live samples share: charts, notices, and the keys that move through time.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ratatui::Frame;
+use ratatui::layout::Rect;
+use ratatui::style::{Style, Stylize};
+use ratatui::text::{Line, Span};
+
+use super::graph::Graph;
+use super::plot::Plot;
+use super::{panel, value};
+use crate::cluster::{DropletId, Member, format_duration, short_list};
+use crate::keymap::KeyAction;
+use crate::live::{Anomaly, Gauge, KEPT_S, Silence};
+use crate::scaling::Level;
+use crate::ssh::check_running;
+use crate::tui::Theme;
+use crate::tui::format::{UNKNOWN, clock};
+use crate::tui::live::Live;
+use crate::tui::view::{Context, Effect, Hint};
+
+/// Single seconds cross a scaling target all the time, so only this counts as busy.
+const BUSY_PERCENT: f64 = 85.0;
+
+/// The seconds for each dot of a chart, at each zoom level.
+const ZOOMS_S: [i64; 4] = [1, 3, 6, 15];
+
+/// How far the keys for a page move.
+const PAGE_S: i64 = 60;
+
+/// Returns the style of a live value.
+#[must_use]
+pub fn gauge_style(theme: &Theme, gauge: Gauge, value: f64) -> Style {
+    if gauge.is_percent() && value >= BUSY_PERCENT { theme.busy } else { theme.calm }
+}
+
+/// Returns the past of a droplet for a chart.
+#[must_use]
+pub fn droplet_values(live: &Live, graph: Graph, gauge: Gauge, id: DropletId) -> Vec<Option<f64>> {
+    let track = live.timeline.tracks.get(&id);
+    values(live, graph, |second| track?.value(gauge, second))
+}
+
+fn values(live: &Live, graph: Graph, value: impl Fn(i64) -> Option<f64>) -> Vec<Option<f64>> {
+    live.timeline.peaks(graph.capacity(), live.seconds_per_dot * 2 / i64::from(graph.values_per_column()), value)
+}
+
+/// Draws a chart with a heading: of a droplet, or of all that serve.
+pub fn draw_chart(frame: &mut Frame, area: Rect, context: &Context, gauge: Gauge, member: Option<&Member>) {
+    let (Some(live), theme) = (context.live, context.theme()) else { return };
+    let graph = Graph::new(panel(theme, "").inner(area), context.options);
+    let timeline = &live.timeline;
+    let cluster = |second| match timeline.serving(gauge, second) {
+        values if gauge.is_percent() => value::mean_of(values),
+        values => values.reduce(|sum, value| sum + value),
+    };
+    let (values, current) = match member.map(|member| &member.droplet) {
+        Some(droplet) => {
+            (droplet_values(live, graph, gauge, droplet.id), timeline.sample(droplet).ok().and_then(|it| it.get(gauge)))
+        }
+        None => (values(live, graph, cluster), cluster(timeline.second)),
+    };
+    let style = |value| gauge_style(theme, gauge, value);
+    let number =
+        current.map_or(Span::styled(UNKNOWN, theme.label), |it| Span::styled(gauge.format(it), style(it)).bold());
+    let title = Line::from(vec![gauge.title().into(), " ".into(), number]);
+    let period = Duration::from_secs((i64::from(area.width) * 2 * live.seconds_per_dot).min(KEPT_S).unsigned_abs());
+    let coverage = member.is_none().then(|| describe_coverage(context, live, gauge)).flatten();
+    let note = format!(" {}", coverage.unwrap_or_else(|| format_duration(period)));
+    let has_note = title.width() + note.len() + 3 <= area.width.into();
+    let note = Line::styled(if has_note { note } else { String::new() }, theme.label).right_aligned();
+    frame.render_widget(panel(theme, title).title(note), Rect { height: area.height.min(1), ..area });
+    let top = if gauge.is_percent() { 100.0 } else { super::charts::round_up(Plot::highest(&values).max(1.0)) };
+    graph.draw(frame.buffer_mut(), &values, top, style);
+}
+
+/// Says how many droplets a value of the cluster contains, unless these are all that serve.
+fn describe_coverage(context: &Context, live: &Live, gauge: Gauge) -> Option<String> {
+    let serving = context.cluster.observation.as_ref()?.serving().count();
+    let read = live.timeline.serving(gauge, live.timeline.second).count();
+    (read < serving && !live.timeline.is_past()).then(|| format!("{read} of {serving} droplets"))
+}
+
+/// Returns for the header how many droplets are live, or which moment is shown.
+#[must_use]
+pub fn live_status(context: &Context) -> Option<Span<'static>> {
+    let (live, theme) = (context.live?, context.theme());
+    if let Some(moment) = live.moment().filter(|_| context.is_paused) {
+        return Some(Span::styled(format!(" at {}  ", clock(moment, &context.options.zone)), theme.warning));
+    }
+    let running = || running_members(context);
+    let (read, all) = (running().filter(|it| live.timeline.sample(&it.droplet).is_ok()).count(), running().count());
+    Some(if read == all && all > 0 {
+        Span::styled(" live  ", theme.ok)
+    } else {
+        Span::styled(format!(" live: {read} of {all}  "), theme.warning)
+    })
+}
+
+fn running_members<'a>(context: &Context<'a>) -> impl Iterator<Item = &'a Member> {
+    let members = context.cluster.observation.iter().flat_map(|observation| &observation.members);
+    members.filter(|member| check_running(&member.droplet).is_ok())
+}
+
+#[must_use]
+pub fn level(anomaly: &Anomaly) -> Level {
+    if anomaly.is_severe() { Level::Error } else { Level::Warning }
+}
+
+/// Returns what is odd and what cannot be read, of one droplet or of all, in at most this many lines.
+#[must_use]
+pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Vec<Line<'static>> {
+    let (Some(live), theme) = (context.live, context.theme()) else { return Vec::new() };
+    let odd = live
+        .anomalies
+        .iter()
+        .filter_map(|(id, anomaly)| Some((context.member(*id)?, level(anomaly), anomaly.to_string())));
+    let failed = running_members(context).filter_map(|member| match live.timeline.sample(&member.droplet) {
+        Err(Silence::Failed(error)) => Some((member, Level::Info, format!("no live values: {error}"))),
+        _ => None,
+    });
+    let mut groups: BTreeMap<(Reverse<Level>, String), Vec<&str>> = BTreeMap::new();
+    for (member, level, text) in odd.chain(failed).filter(|(it, ..)| droplet.is_none_or(|id| id == it.droplet.id)) {
+        groups.entry((Reverse(level), text)).or_default().push(&member.droplet.name);
+    }
+    let mut groups: Vec<_> = groups.into_iter().collect();
+    // The numbers in the texts change, and must not change the order.
+    groups.sort_by_key(|((level, _), names)| (*level, names[0]));
+    let hidden = groups.len().saturating_sub(most);
+    let line = |((level, text), names): ((Reverse<Level>, String), Vec<&str>)| {
+        let (symbol, style) = theme.level(level.0);
+        Line::from(vec![
+            Span::styled(format!("{symbol} {}  ", short_list(&names, |name| *name)), style).bold(),
+            text.into(),
+        ])
+    };
+    let mut lines: Vec<Line> = groups.into_iter().take(most).map(line).collect();
+    if let Some(last) = lines.last_mut().filter(|_| hidden > 0) {
+        last.push_span(Span::styled(format!("  and {hidden} more"), theme.label));
+    }
+    lines
+}
+
+/// Handles the keys that move through the samples. During a pause, those for pages and for both ends do that, too.
+#[must_use]
+pub fn move_in_time(action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
+    let step = context.live?.seconds_per_dot;
+    let seconds = match action {
+        KeyAction::Left => -step,
+        _ if !context.is_paused => return None,
+        KeyAction::Right => step,
+        KeyAction::PageUp => -PAGE_S,
+        KeyAction::PageDown => PAGE_S,
+        KeyAction::First => -KEPT_S,
+        KeyAction::Last => return Some(vec![Effect::Press(KeyAction::Pause)]),
+        _ => return None,
+    };
+    Some(vec![Effect::MoveLive(seconds)])
+}
+
+#[must_use]
+pub fn time_hints(context: &Context) -> &'static [Hint] {
+    match context.live {
+        None => &[],
+        Some(_) if context.is_paused => &[
+            (KeyAction::Pause, "follow"),
+            (KeyAction::Left, ""),
+            (KeyAction::Right, "step"),
+            (KeyAction::PageUp, ""),
+            (KeyAction::PageDown, "minute"),
+        ],
+        Some(_) => &[(KeyAction::Left, "earlier")],
+    }
+}
+
+/// Handles the keys that change the period of the charts.
+#[must_use]
+pub fn zoom(action: KeyAction, live: &Live) -> Option<Vec<Effect>> {
+    let (next, limit) = match action {
+        KeyAction::LongerRange => (ZOOMS_S.into_iter().find(|zoom| *zoom > live.seconds_per_dot), "longest"),
+        KeyAction::ShorterRange => (ZOOMS_S.into_iter().rfind(|zoom| *zoom < live.seconds_per_dot), "shortest"),
+        _ => return None,
+    };
+    Some(vec![next.map_or_else(|| Effect::Toast(Level::Info, format!("This is the {limit} period")), Effect::ZoomLive)])
+}

@@ -1,0 +1,112 @@
+//! The tables of programs: of all droplets together, and of one.
+
+use std::cmp::Reverse;
+
+use ratatui::Frame;
+use ratatui::layout::{Constraint, Rect};
+use ratatui::text::Line;
+use ratatui::widgets::{Row, Table};
+
+use crate::cluster::Metric;
+use crate::column::Column;
+use crate::live::{LiveSample, Program, ProgramTotal, format_bytes, sum_programs};
+use crate::tui::live::Live;
+use crate::tui::view::Context;
+
+/// The kernel keeps 15 characters of a name.
+const NAME_WIDTH: u16 = 15;
+
+/// Draws the programs of all droplets, and where they differ.
+pub fn draw_program_totals(frame: &mut Frame, area: Rect, context: &Context, live: &Live) {
+    let mut totals = sum_programs(&live.timeline, context.cluster.spec.timing.boot);
+    if sorts_by_memory(context) {
+        totals.sort_by(|a, b| b.memory_bytes.total_cmp(&a.memory_bytes));
+    }
+    let scans = || live.timeline.samples().filter_map(|(_, sample)| sample.scan.as_ref());
+    let all = scans().count();
+    let row = |total: &ProgramTotal| {
+        let droplets = match total.droplets[..] {
+            [name] => name.to_owned(),
+            _ if total.droplets.len() == all => format!("all {all}"),
+            _ => format!("{} of {all}", total.droplets.len()),
+        };
+        let difference = total.difference.as_ref().map(ToString::to_string).unwrap_or_default();
+        let [memory, count] = sizes(total.memory_bytes, total.processes);
+        Row::new([
+            total.name.to_owned().into(),
+            droplets.into(),
+            percent(total.cpu_percent),
+            memory,
+            count,
+            Line::styled(difference, context.theme().warning),
+        ])
+    };
+    let note = incomplete_note(scans().all(|scan| scan.is_complete));
+    let header = ["PROGRAM".into(), "DROPLETS".into(), right("CPU EACH"), right("MEMORY"), right("COUNT"), note];
+    let widths = [NAME_WIDTH, 9, 8, 7, 5].map(Constraint::Length).into_iter().chain([Constraint::Fill(1)]);
+    if all > 0 {
+        draw(
+            frame,
+            area,
+            context,
+            Row::new(header),
+            Table::new(totals.iter().take(area.height.into()).map(row), widths),
+        );
+    }
+}
+
+/// Draws the programs of one droplet.
+pub fn draw_programs(frame: &mut Frame, area: Rect, context: &Context, sample: &LiveSample) {
+    let Some(scan) = &sample.scan else {
+        return frame.render_widget(Line::styled("Cannot list the programs", context.theme().label), area);
+    };
+    let mut programs: Vec<&Program> = sample.programs().collect();
+    if sorts_by_memory(context) {
+        programs.sort_by_key(|program| Reverse(program.memory_kib));
+    }
+    let row = |program: &&Program| {
+        let [memory, count] = sizes(f64::from(program.memory_kib) * 1024.0, program.processes.into());
+        let pid = right(if program.processes > 0 { program.pid.to_string() } else { String::new() });
+        Row::new([program.name.to_string().into(), percent(program.cpu_percent), memory, pid, count])
+    };
+    let header = [
+        "PROGRAM".into(),
+        right("CPU"),
+        right("MEMORY"),
+        right("PID"),
+        right("COUNT"),
+        incomplete_note(scan.is_complete),
+    ];
+    let mut room = area.width + 2;
+    let widths = [NAME_WIDTH, 4, 7, 7, 5, 15].into_iter().map_while(|width| {
+        room = room.checked_sub(width + 2)?;
+        Some(width)
+    });
+    draw(frame, area, context, Row::new(header), Table::new(programs.iter().take(area.height.into()).map(row), widths));
+}
+
+fn draw(frame: &mut Frame, area: Rect, context: &Context, header: Row, table: Table) {
+    frame.render_widget(table.header(header.style(context.theme().label)).column_spacing(2), area);
+}
+
+fn sorts_by_memory(context: &Context) -> bool {
+    matches!(context.settings.sort, Some(Column::Metric(Metric::Memory | Metric::FreeMemory)))
+}
+
+fn incomplete_note(is_complete: bool) -> Line<'static> {
+    if is_complete { "" } else { "some are hidden" }.into()
+}
+
+/// Both are unknown for the CPU time that belongs to no visible process.
+fn sizes(memory_bytes: f64, processes: u64) -> [Line<'static>; 2] {
+    [format_bytes(memory_bytes), processes.to_string()]
+        .map(|text| right(if processes > 0 { text } else { String::new() }))
+}
+
+fn percent(value: f64) -> Line<'static> {
+    right(format!("{value:.0}%"))
+}
+
+fn right(text: impl Into<String>) -> Line<'static> {
+    Line::from(text.into()).right_aligned()
+}
