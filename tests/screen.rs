@@ -16,6 +16,7 @@ use ratatui::style::Color;
 
 mod dialogs;
 mod input;
+pub mod live;
 mod logs;
 mod pages;
 mod release;
@@ -143,7 +144,7 @@ pub fn two_clusters() -> AppState {
 const SIZES: [(u16, u16); 8] = [(1, 1), (49, 12), (50, 12), (60, 16), (80, 24), (120, 36), (200, 60), (300, 100)];
 
 /// The keys that open every page and every overlay.
-const VIEWS: [&str; 15] = ["", "T", "O", "c", "e", "w", "o", "?", ":", "s", "x", "u", "d", "/we", "Kq"];
+const VIEWS: [&str; 16] = ["", "p", "T", "O", "c", "e", "w", "o", "?", ":", "s", "x", "u", "d", "/we", "Kq"];
 
 fn fixtures() -> Vec<AppState> {
     vec![

@@ -35,7 +35,7 @@ impl From<TuiError> for Failure {
     }
 }
 
-/// Shows the configured clusters.
+/// Shows the configured clusters, starting with the page of this name if there is one.
 pub fn run(
     session: &Session,
     first_page: Option<&'static str>,
@@ -47,7 +47,8 @@ pub fn run(
     let clusters = config.clusters.iter().map(|cluster| ClusterSetup {
         spec: Arc::clone(&cluster.spec),
         policy: Arc::clone(&cluster.policy),
-        auto: cluster.auto,
+        // A command that opens a page is for looking.
+        auto: cluster.auto && first_page.is_none(),
     });
     let setup = Setup {
         focus: Some(config.selected()),

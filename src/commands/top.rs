@@ -13,7 +13,7 @@ use super::text::{TextTable, plain};
 use crate::cli::{OutputFormat, TopArgs};
 use crate::cloud::SystemClock;
 use crate::cluster::{DropletId, Member, Observation, Outliers};
-use crate::live::{Anomaly, Gauge, LiveSample, Program, Sampler, Silence, Timeline, find_anomalies};
+use crate::live::{Anomaly, Gauge, LiveSample, ProgramUsage, Sampler, Silence, Timeline, find_anomalies};
 use crate::program::console::{Console, Style, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
@@ -95,7 +95,7 @@ fn rows<'a>(timeline: &Timeline, observation: &'a Observation, session: &Session
 
 fn document(rows: &[TopRow], second: i64) -> Value {
     let round = |value: f64| (value * 100.0).round() / 100.0;
-    let program = |program: &Program| {
+    let program = |program: &ProgramUsage| {
         json!({
             "name": *program.name,
             "cpu_percent": round(program.cpu_percent),
@@ -131,7 +131,7 @@ fn table(rows: &[TopRow], style: Style) -> String {
         let sample = row.sample.as_ref().ok();
         let values =
             [Gauge::Cpu, Gauge::Memory, Gauge::Disk, Gauge::Outbound].map(|it| Some(it.format(sample?.get(it)?)));
-        let busiest = sample.and_then(|sample| sample.programs().next()).map(Program::summary);
+        let busiest = sample.and_then(|sample| sample.programs().next()).map(ProgramUsage::summary);
         let note = row.sample.as_ref().err().map(Silence::to_string).or(row.anomalies.first().map(Anomaly::to_string));
         let cells = [Some(row.member.droplet.name.clone())]
             .into_iter()

@@ -4,12 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Disk, Gauge, KEPT_S, LiveSample, Program, Scan, Timeline, Track, format_bytes};
+use super::{Disk, Gauge, KEPT_S, LiveSample, ProgramUsage, SCAN_INTERVAL_S, Scan, Timeline, Track, format_bytes};
 use crate::cluster::{DropletId, Role, format_duration};
 
-/// A runaway program uses this many vCPUs more than on other droplets, and twice as many, for this long.
-const RUNAWAY_CORES: f64 = 0.4;
-const RUNAWAY_S: u64 = 6;
+/// A runaway program uses this many vCPUs more than on other droplets.
+const RUNAWAY_CORES: f64 = 0.3;
+/// It also uses this many times as many, for this many seconds. The second rule finds a stuck worker of the application itself.
+const RUNAWAY_RULES: [(f64, u64); 2] = [(2.0, 6), (1.4, 20)];
 const SATURATED_PERCENT: f64 = 90.0;
 const MEMORY_DISTANCE_PERCENT: f64 = 20.0;
 const STOLEN_PERCENT: f64 = 10.0;
@@ -26,8 +27,8 @@ pub enum Anomaly {
     DiskFull(Disk),
     InodesUsed { path: String, percent: f64 },
     DiskFills { path: String, minutes_left: f64 },
-    Runaway { program: Program, time: Duration, usual_percent: Option<f64> },
-    LowMemory { percent: f64, largest: Program },
+    Runaway { program: ProgramUsage, time: Duration, usual_percent: Option<f64> },
+    LowMemory { percent: f64, largest: ProgramUsage },
     StolenCpu { percent: f64 },
 }
 
@@ -64,8 +65,11 @@ pub fn find_anomalies(
     boot_time: Duration,
     full_percent: Option<f64>,
 ) -> Vec<(DropletId, Anomaly)> {
-    let peers: Vec<&LiveSample> =
-        timeline.samples().map(|(_, sample)| sample).filter(|sample| sample.is_serving).collect();
+    // The programs of a droplet that has just started to serve were listed while it was idle.
+    let is_peer = |(track, sample): &(&Track, &LiveSample)| {
+        sample.has_booted(boot_time) && track.before(sample.second, 2 * SCAN_INTERVAL_S).all(|it| it.is_serving)
+    };
+    let peers: Vec<&LiveSample> = timeline.samples().filter(is_peer).map(|(_, sample)| sample).collect();
     let mut found = Vec::new();
     for (track, sample) in timeline.samples() {
         let suspect = Suspect { track, sample, peers: &peers };
@@ -123,11 +127,13 @@ impl Suspect<'_> {
         let written = |period| Some(available(period + 1)? - available(period)?);
         let least = written(0)?.min(written(1)?).min(written(2)?);
         let seconds_left = disk.available_bytes / least * FILLING_PERIOD_S as f64;
-        (least > 0.0 && seconds_left < FULL_SOON_S)
-            .then(|| Anomaly::DiskFills { path: disk.path.clone(), minutes_left: (seconds_left / 60.0).ceil() })
+        (least > 0.0 && seconds_left < FULL_SOON_S).then(|| Anomaly::DiskFills {
+            path: disk.path.clone(),
+            minutes_left: (seconds_left / 60.0).round().max(1.0),
+        })
     }
 
-    fn runaway(&self, program: &Program) -> Option<Anomaly> {
+    fn runaway(&self, program: &ProgramUsage) -> Option<Anomaly> {
         let name = &*program.name;
         let scan = self.sample.scan.as_ref().filter(|scan| scan.busy_cores(name) >= RUNAWAY_CORES)?;
         let usual = self.usual(|peer| Some(peer.scan.as_ref()?.busy_cores(name)));
@@ -136,11 +142,13 @@ impl Suspect<'_> {
         if is_own_job && self.recent(3).any(|sample| sample.get(Gauge::Cpu) < Some(SATURATED_PERCENT)) {
             return None;
         }
-        let limit = usual.map_or(RUNAWAY_CORES, |usual| (usual + RUNAWAY_CORES).max(usual * 2.0));
-        let is_above = |scan: &&Arc<Scan>| scan.busy_cores(name) >= limit;
-        let first = self.recent(KEPT_S).map_while(|sample| sample.scan.as_ref().filter(is_above)).last()?;
-        let seconds = scan.seconds.1.abs_diff(first.seconds.0);
-        (seconds >= RUNAWAY_S).then(|| Anomaly::Runaway {
+        let lasts = |(ratio, least_s): (f64, u64)| {
+            let limit = usual.map_or(RUNAWAY_CORES, |usual| (usual + RUNAWAY_CORES).max(usual * ratio));
+            let is_above = |scan: &&Arc<Scan>| scan.busy_cores(name) >= limit;
+            let first = self.recent(KEPT_S).map_while(|sample| sample.scan.as_ref().filter(is_above)).last()?;
+            Some(scan.seconds.1.abs_diff(first.seconds.0)).filter(|seconds| *seconds >= least_s)
+        };
+        RUNAWAY_RULES.into_iter().filter_map(lasts).max().map(|seconds| Anomaly::Runaway {
             program: program.clone(),
             time: Duration::from_secs(seconds),
             usual_percent: usual.map(|cores| cores / scan.cores * 100.0),

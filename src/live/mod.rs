@@ -13,7 +13,7 @@ mod timeline;
 
 pub(crate) use anomaly::{Anomaly, find_anomalies};
 pub(crate) use programs::{ProgramTotal, sum_programs};
-pub use sample::{Disk, Gauge, LiveSample, Program, Scan};
+pub use sample::{Disk, Gauge, LiveSample, ProgramUsage, Scan};
 pub(crate) use sample::{SCAN_INTERVAL_S, format_bytes};
 pub use sampler::{LiveBatch, LiveSink, LiveSource, LiveUpdate, Sampler};
 pub(crate) use timeline::{KEPT_S, Silence, Timeline, Track};

@@ -5,7 +5,7 @@ use std::mem;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::{Disk, Gauge, LiveSample, Program, SCAN_INTERVAL_S, Scan};
+use super::{Disk, Gauge, LiveSample, ProgramUsage, SCAN_INTERVAL_S, Scan};
 use crate::text::{escape, fit};
 
 const MAX_PROGRAMS: usize = 150;
@@ -43,7 +43,7 @@ pub struct ProbeParser {
     counters: Counters,
     previous: Counters,
     /// Their `cpu_percent` is still in ticks.
-    programs: Vec<Program>,
+    programs: Vec<ProgramUsage>,
     /// The second and the counters of the last list of programs.
     scanned: Option<(i64, Counters)>,
     scan: Option<Arc<Scan>>,
@@ -135,7 +135,7 @@ impl ProbeParser {
         let all_ticks = now.since(&earlier, "cpu", ALL_TICKS).filter(|ticks| *ticks > 0.0)?;
         let unseen = now.since(&earlier, "cpu", PROCESS_TICKS)? - programs.iter().map(|it| it.cpu_percent).sum::<f64>();
         if unseen > all_ticks * 0.02 {
-            programs.push(Program { name: UNSEEN.into(), cpu_percent: unseen, ..Program::default() });
+            programs.push(ProgramUsage { name: UNSEEN.into(), cpu_percent: unseen, ..ProgramUsage::default() });
         }
         for program in &mut programs {
             program.cpu_percent = (program.cpu_percent / all_ticks * 100.0).min(100.0);
@@ -154,12 +154,12 @@ fn printable(text: &str, width: usize) -> String {
     fit(&escape(&text.chars().take(width + 1).collect::<String>()), width)
 }
 
-fn parse_program(line: &str) -> Option<Program> {
+fn parse_program(line: &str) -> Option<ProgramUsage> {
     let mut words = line.splitn(6, ' ');
     let mut next = || words.next()?.parse::<u32>().ok();
     let (processes, ticks, memory_kib, started_s, pid) = (next()?, next()?, next()?, next()?, next()?);
     let name = printable(words.next()?, 20).into();
-    Some(Program { name, processes, cpu_percent: ticks.into(), memory_kib, started_s, pid })
+    Some(ProgramUsage { name, processes, cpu_percent: ticks.into(), memory_kib, started_s, pid })
 }
 
 fn parse_disk(line: &str) -> Option<Disk> {
@@ -199,7 +199,10 @@ mod tests {
         let sample = respond(&mut parser, 102, SECOND).unwrap();
         let texts = Gauge::ALL.map(|(gauge, _)| sample.get(gauge).map_or("-".to_owned(), |value| gauge.format(value)));
         assert_eq!(texts.join(" "), "60% 10% 5% 1.50 - - 25% 75% 0 MB 1 4.0 Mbps 0.0 Mbps - 94%");
-        assert_eq!(sample.programs().map(Program::summary).collect::<Vec<_>>(), [r"a) \x1b[2J 30%", "[other] 20%"]);
+        assert_eq!(
+            sample.programs().map(ProgramUsage::summary).collect::<Vec<_>>(),
+            [r"a) \x1b[2J 30%", "[other] 20%"]
+        );
         assert_eq!((sample.disks[0].path.as_str(), sample.disks[0].inodes_percent), ("/mnt/my data", None));
         assert!(respond(&mut parser, 103, FIRST).is_none(), "a reset is a gap");
     }

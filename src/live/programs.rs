@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use super::{LiveSample, Program, Timeline};
+use super::{LiveSample, ProgramUsage, Timeline};
 use crate::cluster::{Member, Role, short_list};
 
 /// A program that has run for less may be a short job.
@@ -46,7 +46,7 @@ impl fmt::Display for Difference<'_> {
 pub fn sum_programs(timeline: &Timeline, boot_time: Duration) -> Vec<ProgramTotal<'_>> {
     let droplets: Vec<(&Member, &LiveSample)> =
         timeline.samples().map(|(track, sample)| (&*track.member, sample)).collect();
-    let mut by_name: BTreeMap<&str, Vec<Option<&Program>>> = BTreeMap::new();
+    let mut by_name: BTreeMap<&str, Vec<Option<&ProgramUsage>>> = BTreeMap::new();
     for (index, (_, sample)) in droplets.iter().enumerate() {
         for program in sample.programs() {
             by_name.entry(&program.name).or_insert_with(|| vec![None; droplets.len()])[index] = Some(program);
@@ -80,7 +80,7 @@ impl ProgramTotal<'_> {
 /// `programs` has the same program for each droplet.
 fn compare<'a>(
     droplets: &[(&'a Member, &LiveSample)],
-    programs: &[Option<&Program>],
+    programs: &[Option<&ProgramUsage>],
     boot_time: Duration,
 ) -> Option<Difference<'a>> {
     let (mut extra, mut missing, mut running, mut established) = (Vec::new(), Vec::new(), 0, 0);

@@ -134,7 +134,7 @@ impl LiveSample {
     }
 
     /// The programs, the busiest first.
-    pub(crate) fn programs(&self) -> impl Iterator<Item = &Program> {
+    pub(crate) fn programs(&self) -> impl Iterator<Item = &ProgramUsage> {
         self.scan.iter().flat_map(|scan| &scan.programs).map(Arc::as_ref)
     }
 
@@ -152,7 +152,7 @@ pub struct Scan {
     pub(crate) cores: f64,
     /// False if some are hidden from the SSH user, or there are too many.
     pub(crate) is_complete: bool,
-    programs: Box<[Arc<Program>]>,
+    programs: Box<[Arc<ProgramUsage>]>,
 }
 
 impl Scan {
@@ -162,19 +162,19 @@ impl Scan {
         seconds: (i64, i64),
         cores: f64,
         is_complete: bool,
-        mut programs: Vec<Program>,
+        mut programs: Vec<ProgramUsage>,
         previous: Option<&Self>,
     ) -> Self {
         programs.sort_by(|a, b| b.cpu_percent.total_cmp(&a.cpu_percent).then(b.memory_kib.cmp(&a.memory_kib)));
-        let share = |program: Program| match previous.and_then(|scan| scan.find(&program.name)) {
+        let share = |program: ProgramUsage| match previous.and_then(|scan| scan.find(&program.name)) {
             Some(known) if **known == program => Arc::clone(known),
-            Some(known) => Arc::new(Program { name: Arc::clone(&known.name), ..program }),
+            Some(known) => Arc::new(ProgramUsage { name: Arc::clone(&known.name), ..program }),
             None => Arc::new(program),
         };
         Self { seconds, cores, is_complete, programs: programs.into_iter().map(share).collect() }
     }
 
-    pub(super) fn find(&self, name: &str) -> Option<&Arc<Program>> {
+    pub(super) fn find(&self, name: &str) -> Option<&Arc<ProgramUsage>> {
         self.programs.iter().find(|program| *program.name == *name)
     }
 
@@ -186,7 +186,7 @@ impl Scan {
 
 /// All processes of a droplet with the same name.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Program {
+pub struct ProgramUsage {
     /// Safe to print.
     pub name: Arc<str>,
     pub processes: u32,
@@ -200,7 +200,7 @@ pub struct Program {
     pub pid: u32,
 }
 
-impl Program {
+impl ProgramUsage {
     /// Returns its name and its CPU usage: `puma 41%`.
     pub(crate) fn summary(&self) -> String {
         format!("{} {:.0}%", self.name, self.cpu_percent)

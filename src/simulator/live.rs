@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use super::logs::value_at;
 use super::{Droplet, SharedWorld, World};
 use crate::cluster::{self, DropletSeries};
-use crate::live::{Disk, Gauge, KEPT_S, LiveSample, LiveSink, LiveSource, Program, SCAN_INTERVAL_S, Scan};
+use crate::live::{Disk, Gauge, KEPT_S, LiveSample, LiveSink, LiveSource, ProgramUsage, SCAN_INTERVAL_S, Scan};
 use crate::ssh::SshError;
 
 /// Name, processes, share of the work, and MiB.
@@ -91,9 +91,9 @@ fn runaway_since(droplet: &Droplet, second: i64) -> Option<i64> {
     droplet.machine.runaway_since_s.filter(|since| *since < second)
 }
 
-fn programs(droplet: &Droplet, second: i64, booted: i64, busy_vcpus: f64) -> Vec<Program> {
+fn programs(droplet: &Droplet, second: i64, booted: i64, busy_vcpus: f64) -> Vec<ProgramUsage> {
     let percent = |vcpus: f64| vcpus / f64::from(droplet.size.vcpus) * 100.0;
-    let runaway = runaway_since(droplet, second).map(|since| Program {
+    let runaway = runaway_since(droplet, second).map(|since| ProgramUsage {
         name: "convert".into(),
         processes: 1,
         cpu_percent: percent(RUNAWAY_VCPUS),
@@ -104,7 +104,7 @@ fn programs(droplet: &Droplet, second: i64, booted: i64, busy_vcpus: f64) -> Vec
     let work = (percent(busy_vcpus) - runaway.as_ref().map_or(0.0, |program| program.cpu_percent)).max(0.0);
     // The mailer exits when it cannot reach the database.
     let running = PROGRAMS.into_iter().zip(811..).filter(|((name, ..), _)| !(droplet.unhealthy && *name == "mailer"));
-    let usual = running.map(|((name, processes, share, mib), pid)| Program {
+    let usual = running.map(|((name, processes, share, mib), pid)| ProgramUsage {
         name: name.into(),
         processes,
         cpu_percent: work * share,

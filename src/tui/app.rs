@@ -370,7 +370,7 @@ impl App {
         if name == LIVE {
             self.start_live();
         }
-        let view = pages::open(name, &self.context());
+        let view = pages::open(name, &self.context(), self.page().and_then(|page| page.view.droplet()));
         self.pages.extend(view.map(|view| Page { name, view, filter: String::new() }));
     }
 

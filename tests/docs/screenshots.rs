@@ -12,6 +12,7 @@ use ratatui::buffer::{Buffer, Cell};
 use ratatui::style::{Color, Modifier};
 
 use super::{assert_up_to_date, project};
+use crate::screen::live::{batches, incident};
 
 /// The width and height of a character.
 const CELL: (f64, f64) = (8.4, 18.0);
@@ -31,7 +32,9 @@ const BACKGROUNDS: [Background; 2] = [
 
 #[test]
 fn the_screenshots_show_the_current_interface() {
-    let pages = ["README.md", "docs/interface.md"].map(|page| std::fs::read_to_string(project(page)).unwrap()).concat();
+    let pages = ["README.md", "docs/interface.md", "docs/live.md"]
+        .map(|page| std::fs::read_to_string(project(page)).unwrap())
+        .concat();
     for (name, picture) in pictures() {
         let path = format!("assets/screenshots/{name}");
         assert!(pages.contains(&path), "{path} is not used");
@@ -45,6 +48,7 @@ fn pictures() -> Vec<(String, String)> {
     let scenes = [
         ("dashboard", scaling_up(), None, (120, 36)),
         ("chart", Fixture::new(4).load(0.9), Some('c'), (120, 30)),
+        ("live", Fixture::new(6), Some('p'), (120, 36)),
         ("confirm", Fixture::new(4).load(0.6), Some('u'), (120, 30)),
     ];
     let mut pictures = Vec::new();
@@ -56,10 +60,12 @@ fn pictures() -> Vec<(String, String)> {
 }
 
 fn draw(fixture: Fixture, key: Option<char>, (width, height): (u16, u16)) -> Buffer {
-    let mut app = App::new(Arc::new(fixture.build()), fixtures::options());
+    let state = Arc::new(fixture.build());
+    let mut app = App::new(Arc::clone(&state), fixtures::options());
     if let Some(key) = key {
         app.handle_event(&Event::Key(KeyCode::Char(key).into()));
     }
+    app.add_live(batches(&state, -200..1, incident));
     let Ok(mut terminal) = Terminal::new(TestBackend::new(width, height));
     let Ok(_) = terminal.draw(|frame| app.draw(frame));
     terminal.backend().buffer().clone()

@@ -1,5 +1,6 @@
-//! `ssh`, `run` and `logs` against real `sshd` processes on this machine.
+//! `ssh`, `run`, `logs` and `top` against real `sshd` processes on this machine.
 
 pub mod fleet;
 mod logs;
 mod run;
+mod top;

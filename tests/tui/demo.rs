@@ -67,6 +67,18 @@ fn the_demo_scales_by_itself_and_quitting_reports_what_is_unfinished() {
     pty.assert_restored();
 }
 
+#[test]
+fn a_runaway_process_is_named_with_its_droplet() {
+    let mut pty = start();
+    pty.expect("web005");
+    pty.keys("jjjX");
+    pty.expect("Started a runaway process on web003");
+    pty.keys("p");
+    pty.expect("! web003  convert");
+    pty.keys("X");
+    pty.wait_for("the end of the process", |pty| !pty.text().contains("convert"));
+}
+
 const OTHER_KEYS: &str = r#"
 [clusters.web]
 tag = "web"

@@ -45,9 +45,12 @@ const MAX_STATUS: [u16; 2] = [5, 8];
 /// The most rows for what is odd in the live samples.
 const MAX_NOTICES: usize = 2;
 
-/// From this height on, a wide page has panels, and this many rows of events at least.
+/// From this height on, a wide page has panels.
 const MIN_HEIGHT_WITH_PANELS: u16 = 48;
-const PANEL_EVENTS: u16 = 8;
+
+/// The rows for the status and the charts, and at least for the events.
+const ABOVE_PANELS: u16 = 20;
+const BELOW_PANELS: u16 = 10;
 
 /// The dashboard.
 #[derive(Default)]
@@ -62,9 +65,24 @@ struct Areas {
     charts: Rect,
     droplets: Rect,
     events: Rect,
+    programs: Rect,
 }
 
 impl Areas {
+    /// The status takes its rows from the charts, so that the panels stay where they are.
+    fn with_panels(area: Rect, status: u16, grid: PanelGrid, has_programs: bool) -> Self {
+        let status = status.min(MAX_STATUS[1]);
+        let rows = [status, ABOVE_PANELS - status - 1, grid.height()]
+            .map(Constraint::Length)
+            .into_iter()
+            .chain([Constraint::Fill(1)]);
+        let [status, charts, droplets, bottom] = Layout::vertical(rows).spacing(1).areas(area);
+        let programs = if has_programs { Constraint::Fill(2) } else { Constraint::Length(0) };
+        let [events, programs] =
+            Layout::horizontal([Constraint::Fill(3), programs]).spacing(3 * u16::from(has_programs)).areas(bottom);
+        Self { status, charts, droplets, events, programs }
+    }
+
     /// `status` is the number of lines about the autoscaler, and `table` the height of the whole table.
     fn new(area: Rect, status: u16, table: u16) -> Self {
         let is_spacious = area.height >= SPACIOUS;
@@ -85,50 +103,19 @@ impl Areas {
         ];
         let [status, charts, droplets, events] = Layout::vertical(rows).spacing(u16::from(is_spacious)).areas(area);
         if !is_wide {
-            return Self { status, charts, droplets, events };
+            return Self { status, charts, droplets, events, programs: Rect::ZERO };
         }
         let [droplets, events] =
             Layout::horizontal([Constraint::Fill(3), Constraint::Fill(2)]).spacing(3).areas(droplets);
-        Self { status, charts, droplets, events }
+        Self { status, charts, droplets, events, programs: Rect::ZERO }
     }
 }
 
-impl Dashboard {
-    /// Draws the page with a panel for each droplet. Returns false if they do not fit.
-    fn draw_with_panels(
-        &mut self,
-        frame: &mut Frame,
-        area: Rect,
-        context: &Context,
-        lines: &[Line],
-        count: usize,
-    ) -> bool {
-        let wants_table = context.settings.columns.is_some() || !context.filter.is_empty();
-        let room = area.height.saturating_sub(TALL_CHART + MAX_STATUS[0] + PANEL_EVENTS + 2);
-        let Some(grid) = PanelGrid::new(count, area.width, room)
-            .filter(|_| !wants_table && area.width >= WIDE.0 && area.height >= MIN_HEIGHT_WITH_PANELS)
-        else {
-            return false;
-        };
-        // The status takes its rows from the charts, so that the droplets stay where they are.
-        let rows =
-            [Constraint::Length(TALL_CHART + MAX_STATUS[0]), Constraint::Length(grid.height()), Constraint::Fill(1)];
-        let [top, droplets, bottom] = Layout::vertical(rows).spacing(1).areas(area);
-        let status = Constraint::Length(u16::try_from(lines.len()).unwrap_or(u16::MAX).min(MAX_STATUS[1]));
-        let [status, charts] = Layout::vertical([status, Constraint::Fill(1)]).spacing(1).areas(top);
-        frame.render_widget(Paragraph::new(lines.to_vec()), status);
-        draw_charts(frame, charts, context);
-        self.droplets.draw_panels(frame, droplets, context, grid);
-        let Some(live) = context.live else {
-            draw_events(frame, bottom, context);
-            return true;
-        };
-        let [events, programs] =
-            Layout::horizontal([Constraint::Fill(3), Constraint::Fill(2)]).spacing(3).areas(bottom);
-        draw_events(frame, events, context);
-        draw_program_totals(frame, programs, context, live);
-        true
-    }
+/// Returns the panels of a large page, unless the user has chosen columns or a filter.
+fn panel_grid(area: Rect, context: &Context, count: usize) -> Option<PanelGrid> {
+    let is_large = area.width >= WIDE.0 && area.height >= MIN_HEIGHT_WITH_PANELS;
+    let has_panels = is_large && context.settings.columns.is_none() && context.filter.is_empty();
+    has_panels.then(|| PanelGrid::new(count, area.width, area.height - ABOVE_PANELS - BELOW_PANELS))?
 }
 
 impl View for Dashboard {
@@ -186,14 +173,20 @@ impl View for Dashboard {
         let table = DropletTable::new(context);
         let mut lines = status_lines(&Autoscaler::new(context), area.width);
         lines.extend(notices(context, None, MAX_NOTICES));
-        if self.draw_with_panels(frame, area, context, &lines, table.count()) {
-            return;
-        }
-        let areas = Areas::new(area, u16::try_from(lines.len()).unwrap_or(u16::MAX), table.height());
+        let status = u16::try_from(lines.len()).unwrap_or(u16::MAX);
+        let grid = panel_grid(area, context, table.count());
+        let areas = match grid {
+            Some(grid) => Areas::with_panels(area, status, grid, context.live.is_some()),
+            None => Areas::new(area, status, table.height()),
+        };
         frame.render_widget(Paragraph::new(lines), areas.status);
         draw_charts(frame, areas.charts, context);
-        self.droplets.draw_rows(frame, areas.droplets, &table);
+        match grid {
+            Some(grid) => self.droplets.draw_panels(frame, areas.droplets, context, grid),
+            None => self.droplets.draw_rows(frame, areas.droplets, &table),
+        }
         draw_events(frame, areas.events, context);
+        draw_program_totals(frame, areas.programs, context);
     }
 }
 

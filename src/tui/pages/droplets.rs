@@ -19,6 +19,11 @@ pub struct DropletsPage {
 }
 
 impl DropletsPage {
+    #[must_use]
+    pub fn new(selected: Option<DropletId>) -> Self {
+        Self { selection: selected.map(|id| RowSelection::new(id.0)).unwrap_or_default(), has_panels: false }
+    }
+
     /// Draws the droplets as rows.
     pub fn draw_rows(&mut self, frame: &mut Frame, area: Rect, table: &DropletTable) {
         self.has_panels = false;

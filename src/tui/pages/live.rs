@@ -22,9 +22,15 @@ const CHARTS: [(Gauge, u16); 4] =
     [(Gauge::Cpu, 0), (Gauge::Outbound, 70), (Gauge::Connections, 110), (Gauge::Memory, WIDE)];
 
 /// The live page.
-#[derive(Default)]
 pub struct LivePage {
     droplets: DropletsPage,
+}
+
+impl LivePage {
+    #[must_use]
+    pub fn new(selected: Option<DropletId>) -> Self {
+        Self { droplets: DropletsPage::new(selected) }
+    }
 }
 
 impl View for LivePage {
@@ -68,7 +74,6 @@ impl View for LivePage {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let Some(live) = context.live else { return };
         // Notices take their rows from the charts, so that the droplets stay where they are.
         let top = Constraint::Length((area.height / 4).clamp(3, 12));
         let [top, rest] =
@@ -94,7 +99,7 @@ impl View for LivePage {
             Some(grid) => self.droplets.draw_panels(frame, droplets, context, grid),
             None => self.droplets.draw_rows(frame, droplets, &table),
         }
-        draw_program_totals(frame, programs, context, live);
+        draw_program_totals(frame, programs, context);
     }
 }
 

@@ -16,14 +16,15 @@ pub use droplet::DropletPage;
 pub use logs::LogsPage;
 
 use super::view::{Context, View};
+use crate::cluster::DropletId;
 
 /// Returns the page with this name in the key bindings.
 #[must_use]
-pub fn open(name: &str, context: &Context) -> Option<Box<dyn View>> {
+pub fn open(name: &str, context: &Context, selected: Option<DropletId>) -> Option<Box<dyn View>> {
     Some(match name {
         "chart" => Box::new(chart::ChartPage::new(chart::first_metric(context))),
         "droplets" => Box::<droplets::DropletsPage>::default(),
-        "live" => Box::<live::LivePage>::default(),
+        "live" => Box::new(live::LivePage::new(selected)),
         "clusters" => Box::new(clusters::ClustersPage::new(context.settings.cluster)),
         "events" => Box::new(events::EventsPage::default()),
         "release" => Box::new(release::ReleasePage),
@@ -48,7 +49,7 @@ mod tests {
         let app = fixtures::app(Fixture::new(3));
         for binding in Keymap::default().bindings() {
             let KeyAction::Page(name) = binding.action else { continue };
-            assert!(super::open(name, &app.context()).is_some(), "{name}");
+            assert!(super::open(name, &app.context(), None).is_some(), "{name}");
         }
     }
 

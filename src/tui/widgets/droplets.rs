@@ -17,7 +17,7 @@ use super::plot::Plot;
 use super::{Period, RowSelection, Value, end_with, panel, scrollbar, value};
 use crate::cluster::{Busy, Member, Metric, Oddity, Outliers, Role, Scope, dollars, elapsed};
 use crate::column::Column;
-use crate::live::{Anomaly, Gauge, Program};
+use crate::live::{Anomaly, Gauge, ProgramUsage};
 use crate::ssh::check_running;
 use crate::tui::export::Records;
 use crate::tui::format::{UNKNOWN, age, fit, fit_name};
@@ -179,18 +179,19 @@ impl<'a> DropletTable<'a> {
         }
     }
 
-    /// Returns what the droplet is doing. During an outage of the API, this is outdated.
     fn status(&self, member: &Member) -> Span<'static> {
         let (cluster, theme) = (self.context.cluster, self.context.theme());
-        let is_listed = || cluster.observation.as_ref().is_some_and(|seen| seen.member(member.droplet.id).is_some());
-        if self.context.past().is_some() && !is_listed() {
-            return Span::styled("○ removed", theme.label);
+        self.outdated_status(member)
+            .map_or_else(|| Status::of_droplet(member, cluster).span(theme), |text| Span::styled(text, theme.label))
+    }
+
+    /// Returns the status during an outage of the API, or of a droplet that only exists in the past.
+    fn outdated_status(&self, member: &Member) -> Option<String> {
+        let cluster = self.context.cluster;
+        if self.context.past().is_some() && cluster.observation.as_ref()?.member(member.droplet.id).is_none() {
+            return Some("○ removed".to_owned());
         }
-        let status = Status::of_droplet(member, cluster);
-        match stale_for(cluster, self.context.now) {
-            Some(_) => Span::styled(format!("~ {}", status.text), theme.label),
-            None => status.span(theme),
-        }
+        stale_for(cluster, self.context.now).map(|_| format!("~ {}", Status::of_droplet(member, cluster).text))
     }
 
     fn note(&self, member: &Member) -> String {
@@ -202,7 +203,7 @@ impl<'a> DropletTable<'a> {
     fn activity(&self, member: &Member, width: u16) -> Span<'static> {
         let (context, theme) = (self.context, self.context.theme());
         let Some(live) = context.live.filter(|_| check_running(&member.droplet).is_ok()) else {
-            return Span::styled(UNKNOWN, theme.label);
+            return Span::default();
         };
         if let Err(silence) = live.timeline.sample(&member.droplet) {
             let has_values = Value::of_droplet(context, Metric::Cpu, member).get().is_some();
@@ -210,7 +211,8 @@ impl<'a> DropletTable<'a> {
             let text = time.map_or_else(|| silence.to_string(), |time| format!("{time} old: {silence}"));
             return Span::styled(fit(&text, width.into()), theme.label);
         }
-        let text = fit(&busiest_program(member, context).map_or(UNKNOWN.to_owned(), Program::summary), width.into());
+        let text =
+            fit(&busiest_program(member, context).map_or(UNKNOWN.to_owned(), ProgramUsage::summary), width.into());
         let is_runaway = live.anomalies_of(member.droplet.id).any(|anomaly| matches!(anomaly, Anomaly::Runaway { .. }));
         if is_runaway { Span::styled(text, theme.warning).bold() } else { text.into() }
     }
@@ -251,7 +253,7 @@ impl<'a> DropletTable<'a> {
     }
 }
 
-fn busiest_program<'a>(member: &Member, context: &Context<'a>) -> Option<&'a Program> {
+fn busiest_program<'a>(member: &Member, context: &Context<'a>) -> Option<&'a ProgramUsage> {
     context.live?.timeline.sample(&member.droplet).ok()?.programs().next()
 }
 

@@ -18,7 +18,7 @@ use crate::live::{Anomaly, Gauge, KEPT_S, Silence};
 use crate::scaling::Level;
 use crate::ssh::check_running;
 use crate::tui::Theme;
-use crate::tui::format::{UNKNOWN, clock};
+use crate::tui::format::{UNKNOWN, clock, fit_name};
 use crate::tui::live::Live;
 use crate::tui::view::{Context, Effect, Hint};
 
@@ -66,7 +66,8 @@ pub fn draw_chart(frame: &mut Frame, area: Rect, context: &Context, gauge: Gauge
     let style = |value| gauge_style(theme, gauge, value);
     let number =
         current.map_or(Span::styled(UNKNOWN, theme.label), |it| Span::styled(gauge.format(it), style(it)).bold());
-    let title = Line::from(vec![gauge.title().into(), " ".into(), number]);
+    let name = member.map(|member| format!("{}  ", fit_name(&member.droplet.name, (area.width / 2).into())).bold());
+    let title: Line = name.into_iter().chain([gauge.title().into(), " ".into(), number]).collect();
     let period = Duration::from_secs((i64::from(area.width) * 2 * live.seconds_per_dot).min(KEPT_S).unsigned_abs());
     let coverage = member.is_none().then(|| describe_coverage(context, live, gauge)).flatten();
     let note = format!(" {}", coverage.unwrap_or_else(|| format_duration(period)));

@@ -9,15 +9,16 @@ use ratatui::widgets::{Row, Table};
 
 use crate::cluster::Metric;
 use crate::column::Column;
-use crate::live::{LiveSample, Program, ProgramTotal, format_bytes, sum_programs};
-use crate::tui::live::Live;
+use crate::live::{LiveSample, ProgramTotal, ProgramUsage, format_bytes, sum_programs};
+
 use crate::tui::view::Context;
 
 /// The kernel keeps 15 characters of a name.
 const NAME_WIDTH: u16 = 15;
 
 /// Draws the programs of all droplets, and where they differ.
-pub fn draw_program_totals(frame: &mut Frame, area: Rect, context: &Context, live: &Live) {
+pub fn draw_program_totals(frame: &mut Frame, area: Rect, context: &Context) {
+    let Some(live) = context.live.filter(|_| !area.is_empty()) else { return };
     let mut totals = sum_programs(&live.timeline, context.cluster.spec.timing.boot);
     if sorts_by_memory(context) {
         totals.sort_by(|a, b| b.memory_bytes.total_cmp(&a.memory_bytes));
@@ -60,11 +61,11 @@ pub fn draw_programs(frame: &mut Frame, area: Rect, context: &Context, sample: &
     let Some(scan) = &sample.scan else {
         return frame.render_widget(Line::styled("Cannot list the programs", context.theme().label), area);
     };
-    let mut programs: Vec<&Program> = sample.programs().collect();
+    let mut programs: Vec<&ProgramUsage> = sample.programs().collect();
     if sorts_by_memory(context) {
         programs.sort_by_key(|program| Reverse(program.memory_kib));
     }
-    let row = |program: &&Program| {
+    let row = |program: &&ProgramUsage| {
         let [memory, count] = sizes(f64::from(program.memory_kib) * 1024.0, program.processes.into());
         let pid = right(if program.processes > 0 { program.pid.to_string() } else { String::new() });
         Row::new([program.name.to_string().into(), percent(program.cpu_percent), memory, pid, count])
@@ -97,10 +98,11 @@ fn incomplete_note(is_complete: bool) -> Line<'static> {
     if is_complete { "" } else { "some are hidden" }.into()
 }
 
-/// Both are unknown for the CPU time that belongs to no visible process.
+/// The kernel's threads have no memory of their own, and some CPU time belongs to no visible process.
 fn sizes(memory_bytes: f64, processes: u64) -> [Line<'static>; 2] {
-    [format_bytes(memory_bytes), processes.to_string()]
-        .map(|text| right(if processes > 0 { text } else { String::new() }))
+    let texts =
+        [(memory_bytes > 0.0).then(|| format_bytes(memory_bytes)), (processes > 0).then(|| processes.to_string())];
+    texts.map(|text| right(text.unwrap_or_default()))
 }
 
 fn percent(value: f64) -> Line<'static> {

@@ -8,7 +8,9 @@ use ratatui::text::{Line, Span};
 use super::{DropletTable, observed_at, version};
 use crate::cluster::{Member, Metric, Unit, dollars, elapsed};
 use crate::live::Gauge;
+use crate::scaling::Level;
 use crate::tui::format::{UNKNOWN, age, fit, fit_name};
+use crate::tui::status::Status;
 use crate::tui::view::Target;
 use crate::tui::widgets::graph::height;
 use crate::tui::widgets::live::level;
@@ -89,14 +91,22 @@ impl DropletTable<'_> {
             Value::of_droplet(context, Metric::Cpu, member).span(context),
             " ".into(),
         ]);
-        let name = fit_name(&member.droplet.name, usize::from(area.width).saturating_sub(cpu.width() + 5)).bold();
+        let name = fit_name(&member.droplet.name, usize::from(area.width).saturating_sub(cpu.width() + 7)).bold();
         let name = if is_selected { name.patch_style(theme.selected) } else { name };
-        let status = Line::from(vec![" ".into(), self.status(member), " ".into()]);
+        let status = self.status(member);
+        // The usual status needs no words.
+        let (title, status) = if Status::of_droplet(member, context.cluster).level == Level::Done
+            && self.outdated_status(member).is_none()
+        {
+            (Line::from(vec![name, Span::styled(" ●", theme.ok)]), Line::default())
+        } else {
+            (name.into(), Line::from(vec![" ".into(), status, " ".into()]))
+        };
         let room = usize::from(area.width).saturating_sub(status.width() + 5);
         let version = has_version.then(|| version(member, context)).flatten();
         let version = version.map_or_else(String::new, |version| format!(" {} ", fit_name(&version, room)));
         let worst = context.live.and_then(|live| live.anomalies_of(member.droplet.id).map(level).max());
-        let block = boxed_panel(theme, name).border_style(worst.map_or(theme.border, |level| theme.level(level).1));
+        let block = boxed_panel(theme, title).border_style(worst.map_or(theme.border, |level| theme.level(level).1));
         let block =
             block.title(cpu.right_aligned()).title_bottom(status).title_bottom(Line::from(version).right_aligned());
         frame.render_widget(block, area);
@@ -136,7 +146,7 @@ impl DropletTable<'_> {
             };
             (left, droplet.size.price.map_or(UNKNOWN.to_owned(), |price| format!("{}/mo", dollars(price.monthly))))
         };
-        let right = Line::styled(right, theme.label).right_aligned();
+        let right = Span::styled(right, theme.label).into_right_aligned_line();
         if left.width() + right.width() < area.width.into() {
             frame.render_widget(right, area);
         }
