@@ -73,7 +73,7 @@ impl ProgramTotal<'_> {
     fn rank(&self) -> (bool, f64, f64) {
         let is_notable =
             self.cpu_percent >= NOTABLE_CPU_PERCENT || self.memory_bytes / self.droplets.len() as f64 >= NOTABLE_BYTES;
-        (is_notable && self.difference.is_some(), self.cpu_percent.round(), self.memory_bytes)
+        (is_notable && self.difference.is_some(), self.cpu_percent.round_ties_even(), self.memory_bytes)
     }
 }
 

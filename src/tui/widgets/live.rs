@@ -48,15 +48,13 @@ fn values(live: &Live, graph: Graph, value: impl Fn(i64) -> Option<f64>) -> Vec<
     live.timeline.peaks(graph.capacity(), live.seconds_per_dot * 2 / i64::from(graph.values_per_column()), value)
 }
 
-/// Draws a chart with a heading: of a droplet, or of all that serve.
+/// Draws a chart with a heading: of a droplet, or the mean of all that serve.
 pub fn draw_chart(frame: &mut Frame, area: Rect, context: &Context, gauge: Gauge, member: Option<&Member>) {
     let (Some(live), theme) = (context.live, context.theme()) else { return };
     let graph = Graph::new(panel(theme, "").inner(area), context.options);
     let timeline = &live.timeline;
-    let cluster = |second| match timeline.serving(gauge, second) {
-        values if gauge.is_percent() => value::mean_of(values),
-        values => values.reduce(|sum, value| sum + value),
-    };
+    // A sum would count silent droplets as zero.
+    let cluster = |second| value::mean_of(timeline.serving(gauge, second));
     let (values, current) = match member.map(|member| &member.droplet) {
         Some(droplet) => {
             (droplet_values(live, graph, gauge, droplet.id), timeline.sample(droplet).ok().and_then(|it| it.get(gauge)))
@@ -67,7 +65,8 @@ pub fn draw_chart(frame: &mut Frame, area: Rect, context: &Context, gauge: Gauge
     let number =
         current.map_or(Span::styled(UNKNOWN, theme.label), |it| Span::styled(gauge.format(it), style(it)).bold());
     let name = member.map(|member| format!("{}  ", fit_name(&member.droplet.name, (area.width / 2).into())).bold());
-    let title: Line = name.into_iter().chain([gauge.title().into(), " ".into(), number]).collect();
+    let each = (member.is_none() && !gauge.is_percent()).then(|| Span::styled(" each", theme.label));
+    let title: Line = name.into_iter().chain([gauge.title().into(), " ".into(), number]).chain(each).collect();
     let period = Duration::from_secs((i64::from(area.width) * 2 * live.seconds_per_dot).min(KEPT_S).unsigned_abs());
     let coverage = member.is_none().then(|| describe_coverage(context, live, gauge)).flatten();
     let note = format!(" {}", coverage.unwrap_or_else(|| format_duration(period)));
