@@ -514,6 +514,7 @@ pub struct SimulateArgs {
 
 /// The arguments of `init`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub struct InitArgs {
     /// Ask nothing, and create what is missing. Without a terminal, `init` alone only writes a template
     #[arg(short, long)]
@@ -551,6 +552,12 @@ pub struct InitArgs {
     /// Print a configuration with all settings, and do nothing else
     #[arg(long)]
     pub print: bool,
+    /// Remove the tags that dropscale keeps for the cluster. Droplets, snapshots and the load balancer stay
+    #[arg(long, conflicts_with_all = ["droplet", "load_balancer", "snapshot", "tag", "prefix", "max", "port", "health_path", "power_off", "from_env", "print"])]
+    pub undo: bool,
+    /// With --undo: keep the clones as ordinary droplets
+    #[arg(long, requires = "undo")]
+    pub keep_clones: bool,
 }
 
 /// Parses the address of a server, such as `localhost:9184`.

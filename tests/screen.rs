@@ -23,7 +23,7 @@ mod release;
 
 /// The app on a screen of a certain size.
 pub struct Screen {
-    app: App,
+    pub app: App,
     state: AppState,
     terminal: Terminal<TestBackend>,
 }
@@ -243,7 +243,7 @@ fn important_events_are_shown_as_messages_once() {
     screen.expect("Autoscaling is on");
 }
 
-fn snapshot(name: &str, screen: &Screen) {
+pub fn snapshot(name: &str, screen: &Screen) {
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
         insta::assert_snapshot!(name, screen.text());
     });

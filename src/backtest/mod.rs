@@ -6,6 +6,7 @@ pub mod cluster;
 mod outcome;
 pub mod replay;
 pub mod report;
+pub(crate) mod savings;
 mod traffic;
 
 pub use outcome::ReplayOutcome;

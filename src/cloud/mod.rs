@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId,
-    LoadBalancerSeries, Size,
+    LoadBalancerSeries, Pool, PoolEvent, Size,
 };
 
 pub use clock::{Clock, ServerClock, SystemClock, WrongClock};
@@ -110,6 +110,16 @@ pub trait Cloud: Send + Sync + 'static {
 
     /// Returns the droplets of all Autoscale Pools, which can destroy them at any time.
     fn pool_members(&self) -> impl Future<Output = Result<Vec<DropletId>>> + Send;
+
+    /// Returns all Autoscale Pools with their droplets. A cloud without this service has none.
+    fn pools(&self) -> impl Future<Output = Result<Vec<Pool>>> + Send {
+        async { Ok(Vec::new()) }
+    }
+
+    /// Returns the last changes of a pool's size, in any order.
+    fn pool_history(&self, _pool: &str) -> impl Future<Output = Result<Vec<PoolEvent>>> + Send {
+        async { Ok(Vec::new()) }
+    }
 
     /// Returns all firewalls.
     fn firewalls(&self) -> impl Future<Output = Result<Vec<Firewall>>> + Send;

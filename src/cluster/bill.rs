@@ -7,10 +7,17 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
 use serde::Serialize;
 
-use super::{ClusterSpec, DropletId, Member, Observation, Price, clone_number, elapsed};
+use super::{ClusterSpec, DropletId, LoadBalancer, Member, Observation, Price, clone_number, elapsed};
 
 /// The price of each node of a load balancer. The API does not tell it.
 const LOAD_BALANCER: Price = Price { hourly: 12.0 / 672.0, monthly: 12.0 };
+
+impl LoadBalancer {
+    pub(crate) fn price(&self) -> Price {
+        let nodes = f64::from(self.nodes);
+        Price { hourly: LOAD_BALANCER.hourly * nodes, monthly: LOAD_BALANCER.monthly * nodes }
+    }
+}
 
 /// An item of the invoice for the current month. DigitalOcean updates it once a day.
 #[derive(Debug, Clone, PartialEq)]
@@ -98,9 +105,7 @@ impl Bill {
         let existing: Vec<Option<BillPart>> = observation.members.iter().map(charge).collect();
         let deleted = month.deleted(observation, spec);
         let load_balancer = observation.load_balancer.as_ref().map(|balancer| {
-            let nodes = f64::from(balancer.nodes);
-            let price = Price { hourly: LOAD_BALANCER.hourly * nodes, monthly: LOAD_BALANCER.monthly * nodes };
-            month.charge(|item| item.uuid.as_ref() == Some(&balancer.id.0), month.start, price)
+            month.charge(|item| item.uuid.as_ref() == Some(&balancer.id.0), month.start, balancer.price())
         });
         let is_complete = invoice.is_some() && !existing.contains(&None) && !deleted.contains(&None);
         let droplets = BillPart::sum(existing.into_iter().flatten());
@@ -133,7 +138,7 @@ pub const INVOICE_INTERVAL: Duration = Duration::from_secs(6 * 3600);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::{Droplet, LoadBalancer, Membership, Role};
+    use crate::cluster::{Droplet, Membership, Role};
     use crate::scaling::tests::spec;
 
     fn at(text: &str) -> Timestamp {

@@ -15,6 +15,9 @@ pub struct Firewall {
     pub droplets: Vec<DropletId>,
     /// Its tags.
     pub tags: Vec<String>,
+    /// The tags that its rules allow as sources or destinations.
+    #[serde(skip)]
+    pub rule_tags: Vec<String>,
 }
 
 impl Firewall {

@@ -47,6 +47,22 @@ impl Default for LogSource {
 }
 
 impl ClusterSpec {
+    /// Describes a group that is only watched. It names no resource, so no operation can be planned with it.
+    pub(crate) fn watched(name: &str, timing: Timing) -> Self {
+        Self {
+            name: name.to_owned(),
+            tag: String::new(),
+            base_droplet: String::new(),
+            snapshot: String::new(),
+            clone_prefix: String::new(),
+            load_balancer: String::new(),
+            clone: CloneSpec::default(),
+            protect: Vec::new(),
+            timing,
+            logs: LogSource::default(),
+        }
+    }
+
     /// The tag of the clones that dropscale created for this cluster.
     #[must_use]
     pub fn ownership_tag(&self) -> String {

@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use super::text::{TextTable, plain};
 use crate::backtest::replay::{self, Droplets};
 use crate::backtest::report::{BacktestInput, CapacityOrigin, LEARNING_PERIOD, Report, assumed_capacity};
+use crate::backtest::savings::{assumed_policy, mean_price};
 use crate::backtest::{ReplayOutcome, Traffic, chart};
 use crate::cli::{BacktestArgs, Global};
 use crate::cluster::{Metric, Observation, Price, Sample, Series, format_duration, plural};
@@ -19,6 +20,7 @@ use crate::policy::{ForecastMode, Policy, Refusal};
 use crate::program::console::{Console, Ink, Style, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
+use crate::program::subject::{Subject, with_subject};
 use crate::trace::{self, Trace, TraceOptions, TraceUnit};
 
 const DAY: Duration = Duration::from_secs(86_400);
@@ -38,17 +40,27 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let report = match &args.trace {
         Some(file) => replay_file(file, args, global, environment, console).await?,
-        None => replay_cluster(args, &Session::open(global, environment, console)?).await?,
+        None => with_subject(global, environment, console, async |subject| replay_cluster(args, subject).await).await?,
     };
     console.show(|| report.to_json(), || text(&report, console.style))?;
     Ok(Exit::Done)
 }
 
 /// Replays the cluster's own traffic.
-async fn replay_cluster(args: &BacktestArgs, session: &Session) -> Result<Report, Failure> {
-    let learning = if session.policy().forecast == ForecastMode::Off { Duration::ZERO } else { LEARNING_PERIOD };
-    let (observation, past) = observe(session, DAY * args.days + learning).await?;
-    let balancer = observation.require_load_balancer(session.spec());
+async fn replay_cluster(args: &BacktestArgs, subject: Subject<'_>) -> Result<Report, Failure> {
+    let learning = if subject.policy().forecast == ForecastMode::Off { Duration::ZERO } else { LEARNING_PERIOD };
+    let (observation, past) = observe(subject, DAY * args.days + learning).await?;
+    let (policy, price) = match subject {
+        Subject::Cluster(session) => (Policy::clone(session.policy()), price(&observation)),
+        Subject::Group(watched) if observation.load_balancer.is_none() => {
+            let text =
+                format!("{} has no load balancer, so its requests are unknown. Use --trace FILE", watched.group.name);
+            return Err(Failure::new(Exit::Usage, text));
+        }
+        // Nothing is configured, so only `--targets` are compared.
+        Subject::Group(_) => (Policy { targets: [].into(), ..assumed_policy(&observation) }, mean_price(&observation)),
+    };
+    let balancer = observation.require_load_balancer(subject.spec());
     balancer.map_err(|problem| Failure::from(Refusal::Incomplete { problem }))?;
     let (earlier, traffic) = split(past.requests.samples(), args.days);
     let known = traffic.as_ref().map_or(Duration::ZERO, Traffic::known);
@@ -57,8 +69,8 @@ async fn replay_cluster(args: &BacktestArgs, session: &Session) -> Result<Report
         let text = "The history of the load balancer is too short";
         Failure::new(Exit::Failed, format!("{text} ({found}). Try again later, or use --trace FILE"))
     })?;
-    let input = BacktestInput { earlier, ..input(args, traffic, None, past, price(&observation), session.policy()) };
-    Ok(Report::new(input, &args.targets, session.spec(), session.policy()))
+    let input = BacktestInput { earlier, ..input(args, traffic, None, past, price, &policy) };
+    Ok(Report::new(input, &args.targets, subject.spec(), &policy))
 }
 
 /// Replays a file. Configuration and cluster are used if there are any.
@@ -110,17 +122,16 @@ fn split(samples: &[Sample], days: u32) -> (Vec<Sample>, Option<Traffic>) {
 }
 
 /// Reads the cluster and its past traffic.
-async fn observe(session: &Session, range: Duration) -> Result<(Observation, PastTraffic), Failure> {
-    let (client, spec) = (&session.client, session.spec());
-    let observation = session.observer().read().await?;
-    let past = read_past_traffic(&**client, &observation, spec, range).await?;
+async fn observe(subject: Subject<'_>, range: Duration) -> Result<(Observation, PastTraffic), Failure> {
+    let observation = subject.read(false).await?;
+    let past = read_past_traffic(subject.client(), &observation, subject.spec(), range).await?;
     Ok((observation, past))
 }
 
 /// Returns the price of a droplet and what it can handle, if the cluster can be read.
 async fn read_droplets(session: Result<Session, Failure>, console: Console) -> (Option<Price>, PastTraffic) {
     let observed = match session {
-        Ok(session) => observe(&session, MEASURED_PERIOD).await,
+        Ok(session) => observe(Subject::Cluster(&session), MEASURED_PERIOD).await,
         Err(failure) => Err(failure),
     };
     match observed {

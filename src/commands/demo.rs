@@ -17,10 +17,12 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::session::random_nonces;
 use crate::simulator::{self, Flaw, Scenario, SharedWorld, World, http};
 use crate::tui::{DemoVersions, Options};
-use crate::worker::{ClusterSetup, DemoCommand, Setup};
+use crate::worker::{AccountSetup, ClusterSetup, DemoCommand, Setup};
 
 /// The history that is shown. The load of the demo changes every minute or two.
 const RANGE: Duration = Duration::from_secs(15 * 60);
+
+const WATCHED_RANGE: Duration = Duration::from_secs(3600);
 
 const CONFIG: &str = include_str!("../../assets/demo.toml");
 
@@ -35,18 +37,21 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
     let mut options = ClientOptions::new(address(port)?, token(&scenario));
     options.minute_limit = if scenario.limits.minute == 0 { u32::MAX } else { scenario.limits.minute };
     let client = Client::new(options)?;
+    let range = if scenario.watched { WATCHED_RANGE } else { RANGE };
     let (demo, commands) = mpsc::channel(16);
     runtime.spawn(handle_commands(world.clone(), commands));
+    let cluster = cluster(&scenario)?;
     let setup = Setup {
+        account: Some(AccountSetup { timing: cluster.spec.timing.clone(), group: None }),
         read_only: global.flags.read_only,
         dry_run: global.dry_run,
         is_demo: true,
         demo: Some(demo),
-        range: RANGE,
-        ..Setup::new(vec![cluster(&scenario)?], random_nonces())
+        range,
+        ..Setup::new(Vec::from_iter((!scenario.watched).then_some(cluster)), random_nonces())
     };
     let options = Options {
-        range: RANGE,
+        range,
         demo_versions,
         demo_samples: Some(Arc::new(world.clone())),
         demo_logs: Some(Arc::new(world)),

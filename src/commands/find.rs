@@ -12,7 +12,7 @@ use crate::config::Moment;
 use crate::policy::Schedule;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
-use crate::program::session::Session;
+use crate::program::subject::Subject;
 use crate::suggest::did_you_mean;
 use crate::text::escape;
 use crate::worker::Outage;
@@ -31,11 +31,15 @@ pub struct DropletChoice {
 
 impl DropletChoice {
     /// Reads the cluster. Health checks are only fetched for `unhealthy`, so that an outage of the metrics blocks nothing else.
-    pub async fn read_cluster(words: &[String], session: &Session) -> Result<Observation, Failure> {
-        let (mut observer, needs_health) = (session.observer(), words.iter().any(|word| word == UNHEALTHY));
-        let observation = if needs_health { observer.read_with_health().await? } else { observer.read().await? };
+    pub async fn read_cluster(words: &[String], subject: Subject<'_>) -> Result<Observation, Failure> {
+        let needs_health = words.iter().any(|word| word == UNHEALTHY);
+        let observation = subject.read(needs_health).await?;
         if observation.members.is_empty() {
-            return Err(Failure::new(Exit::Usage, Problem::UnusedTag { tag: session.spec().tag.clone() }.to_string()));
+            let text = match subject {
+                Subject::Cluster(session) => Problem::UnusedTag { tag: session.spec().tag.clone() }.to_string(),
+                Subject::Group(watched) => format!("{} has no droplets", watched.group.name),
+            };
+            return Err(Failure::new(Exit::Usage, text));
         }
         if needs_health && observation.members.iter().all(|member| member.health == Health::Unknown) {
             return Err(Failure::new(Exit::Failed, "the health of the droplets is unknown. Pass their names instead"));
@@ -86,20 +90,25 @@ impl DropletChoice {
 
 /// Returns the cluster at each refresh. While the API fails, the command continues with the droplets that are known.
 pub fn refreshes<'a>(
-    session: &'a Session,
+    subject: Subject<'a>,
     first: &Observation,
     console: Console,
 ) -> impl Stream<Item = Observation> + use<'a> {
-    let interval = first.refresh_interval(session.spec().timing.poll);
-    stream::unfold(session.observer(), move |mut observer| async move {
+    let interval = first.refresh_interval(subject.spec().timing.poll);
+    let observer = if let Subject::Cluster(session) = subject { Some(session.observer()) } else { None };
+    stream::unfold(observer, move |mut observer| async move {
         let (mut delay, mut outage) = (interval, Outage::default());
         loop {
             sleep(delay).await;
-            let error = match Box::pin(observer.observe()).await {
+            let result = match &mut observer {
+                Some(observer) => Box::pin(observer.observe()).await,
+                None => Box::pin(subject.read(true)).await,
+            };
+            let error = match result {
                 Ok(observation) => return Some((observation, observer)),
                 Err(error) => error,
             };
-            let retry = outage.fail(&error, session.client.clock().now(), session.client.usage(), interval);
+            let retry = outage.fail(&error, subject.client().clock().now(), subject.client().usage(), interval);
             if retry.is_new {
                 console.warn(&format!("{}. New droplets join when the API works again", error.explain()));
             }

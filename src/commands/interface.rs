@@ -17,10 +17,11 @@ use crate::program::config_watch::{ConfigWatch, keep_identity};
 use crate::program::console::{Console, Style, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::{Session, random_nonces, shut_down};
+use crate::program::subject::Unconfigured;
 use crate::program::unfinished::unfinished;
 use crate::text::add_flags;
 use crate::tui::{self, Colors, Options, Theme, ThemeError, TuiError};
-use crate::worker::{self, ClusterSetup, Command, Handle, Setup};
+use crate::worker::{self, AccountSetup, ClusterSetup, Command, Handle, Setup};
 
 /// How long a running operation may take to release its lock when the user quits.
 const STOP_TIMEOUT: Duration = Duration::from_millis(800);
@@ -35,8 +36,46 @@ impl From<TuiError> for Failure {
     }
 }
 
-/// Shows the configured clusters, starting with the page of this name if there is one.
+/// Shows the configured clusters, or else the account. It starts with the page of this name if there is one, which needs a cluster or a group.
 pub fn run(
+    first_page: Option<&'static str>,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let can_watch = first_page.is_none() || global.flags.cluster.is_some();
+    match if can_watch { Unconfigured::open(global, environment, console)? } else { None } {
+        Some(account) => watch_account(&account, first_page, global, environment, console),
+        None if first_page.is_some() => {
+            show_clusters(&Session::open(global, environment, console)?, first_page, global, environment, console)
+        }
+        None => show_clusters(&Session::open_all(global, environment, console)?, None, global, environment, console),
+    }
+}
+
+fn watch_account(
+    account: &Unconfigured,
+    first_page: Option<&'static str>,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let runtime = runtime()?;
+    let found =
+        global.flags.cluster.as_ref().map(|name| runtime.block_on(account.find_group(name, console))).transpose()?;
+    let (cluster, group) = (usize::from(found.is_some()), found.map(|(group, _)| group));
+    let setup = Setup {
+        account: Some(AccountSetup { group, ..AccountSetup::default() }),
+        focus: Some(cluster),
+        ..Setup::new(Vec::new(), random_nonces())
+    };
+    let options = with_config(&account.config, options(global, Some(&account.config), environment, console)?);
+    let command_flags = ClusterFlags::with_cluster(global, None).to_string();
+    let handle = start(&runtime, Arc::clone(&account.client), setup);
+    show(runtime, &handle, watch::channel(Options { cluster, first_page, command_flags, ..options }).1)
+}
+
+fn show_clusters(
     session: &Session,
     first_page: Option<&'static str>,
     global: &Global,
@@ -51,6 +90,7 @@ pub fn run(
         auto: cluster.auto && first_page.is_none(),
     });
     let setup = Setup {
+        account: Some(AccountSetup { timing: config.cluster().spec.timing.clone(), group: None }),
         focus: Some(config.selected()),
         read_only: config.read_only,
         dry_run: session.dry_run,

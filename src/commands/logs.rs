@@ -15,7 +15,7 @@ use crate::logs::{Collector, LogBatch, LogEnd, LogLine, LogNotice, LogQuery, MAX
 use crate::policy::Refusal;
 use crate::program::console::{Console, Ink};
 use crate::program::exit::{Exit, Failure};
-use crate::program::session::Session;
+use crate::program::subject::Subject;
 
 /// The most lines from the past, of all droplets together.
 const MAX_PAST_LINES: usize = 100_000;
@@ -24,27 +24,27 @@ const MAX_PAST_LINES_WHEN_FOLLOWING: usize = 10_000;
 const REMOVED: &str = "The logs of removed droplets are gone";
 
 /// Runs the command.
-pub async fn run(args: &LogsArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+pub async fn run(args: &LogsArgs, subject: Subject<'_>, is_dry_run: bool, console: Console) -> Result<Exit, Failure> {
     // `--command` can change a droplet, so it is restricted like `run`.
-    if let Some(refusal) = args.command.as_ref().and(Refusal::from_flags(session.config.read_only, session.dry_run)) {
+    if let Some(refusal) = args.command.as_ref().and(Refusal::from_flags(subject.config().read_only, is_dry_run)) {
         return Err(refusal.into());
     }
-    let mut observation = DropletChoice::read_cluster(&args.on, session).await?;
+    let mut observation = DropletChoice::read_cluster(&args.on, subject).await?;
     if observation.count() > MAX_DROPLETS && args.on.is_empty() {
-        observation = session.observe_symptoms().await?;
+        observation = subject.observe_symptoms().await?;
     }
     let mut choice = DropletChoice::new(&args.on, &observation).inspect_err(|_| console.note(REMOVED))?;
     if args.command.is_some() {
         choice = choice.without_guests(&observation, console);
     }
-    let query = query(args, session, find_start(args.since, observation.at, &session.policy().schedule, console)?);
+    let query = query(args, subject, find_start(args.since, observation.at, &subject.policy().schedule, console)?);
     if args.on.is_empty() && observation.last_scaled_at().is_some_and(|at| at > query.since) {
         console.note(&format!("The cluster was scaled in this period. {REMOVED}"));
     }
-    let outliers = Outliers::new(&observation.members, observation.at, session.policy().stale_after);
-    let mut collector = Collector::new(Arc::new(session.config.ssh.clone()), query);
+    let outliers = Outliers::new(&observation.members, observation.at, subject.policy().stale_after);
+    let mut collector = Collector::new(Arc::new(subject.config().ssh.clone()), query);
     let mut printer = LogPrinter { console, name_width: 0, failing: BTreeSet::new(), left_out: 0, is_empty: true };
-    let later = refreshes(session, &observation, console).take(if args.follow { usize::MAX } else { 0 });
+    let later = refreshes(subject, &observation, console).take(if args.follow { usize::MAX } else { 0 });
     let mut observations = pin!(stream::iter([observation]).chain(later).fuse());
     loop {
         tokio::select! {
@@ -64,12 +64,12 @@ pub async fn run(args: &LogsArgs, session: &Session, console: Console) -> Result
     }
 }
 
-fn query(args: &LogsArgs, session: &Session, since: Timestamp) -> LogQuery {
+fn query(args: &LogsArgs, subject: Subject<'_>, since: Timestamp) -> LogQuery {
     let source = match &args.command {
         Some(command) => LogSource::Command(command.clone()),
         None if !args.file.is_empty() => LogSource::Files(args.file.clone()),
         None if !args.unit.is_empty() => LogSource::Journal(args.unit.clone()),
-        None => session.spec().logs.clone(),
+        None => subject.spec().logs.clone(),
     };
     let (end, max_past_lines) =
         if args.follow { (LogEnd::Never, MAX_PAST_LINES_WHEN_FOLLOWING) } else { (LogEnd::Now, MAX_PAST_LINES) };

@@ -35,11 +35,12 @@ pub use crate::program::console::{Console, Style};
 pub use crate::program::exit::{Exit, Failure};
 pub use completions::complete;
 
-use crate::cli::{Cli, CliCommand};
+use crate::cli::{Cli, CliCommand, Global};
 use crate::config::Environment;
 use crate::program::cluster_flags::ClusterFlags;
 use crate::program::log;
 use crate::program::session::{Session, block_on};
+use crate::program::subject::{Subject, with_subject};
 use crate::scaling::OperationKind;
 use crate::service;
 
@@ -78,11 +79,13 @@ fn dispatch(cli: &Cli, environment: &Environment, console: Console) -> Result<Ex
     let operate = |kind, name, yes| block_on(scale::run(kind, name, yes, &open()?, console));
     match &cli.command {
         Some(CliCommand::Info) => block_on(info::run(&open()?, console)),
-        Some(CliCommand::Status(args)) => block_on(status::run(args, &open()?, console)),
-        Some(CliCommand::Top(_)) if console.is_interactive() => {
-            interface::run(&Session::open(global, environment, console)?, Some("live"), global, environment, console)
+        Some(CliCommand::Status(args)) => {
+            look(global, environment, console, async |it| status::run(args, it, console).await)
         }
-        Some(CliCommand::Top(args)) => block_on(top::run(args, &open()?, console)),
+        Some(CliCommand::Top(_)) if console.is_interactive() => {
+            interface::run(Some("live"), global, environment, console)
+        }
+        Some(CliCommand::Top(args)) => look(global, environment, console, async |it| top::run(args, it, console).await),
         Some(CliCommand::Up(args)) => operate(OperationKind::UP, None, args.yes),
         Some(CliCommand::Down(args)) => operate(OperationKind::DOWN, args.name.as_deref(), args.yes),
         Some(CliCommand::Detach(args)) => operate(OperationKind::DETACH, Some(&args.name), args.yes),
@@ -103,14 +106,19 @@ fn dispatch(cli: &Cli, environment: &Environment, console: Console) -> Result<Ex
         }
         Some(CliCommand::Adopt(args)) => block_on(adopt::run(args, &open()?, console)),
         Some(CliCommand::Doctor(args)) => block_on(doctor::run(args, &open()?, console)),
-        Some(CliCommand::Ssh(args)) => block_on(ssh::run(args, &open()?, console)),
+        Some(CliCommand::Ssh(args)) => {
+            look(global, environment, console, async |it| ssh::run(args, it, global.dry_run, console).await)
+        }
         Some(CliCommand::Run(args)) => block_on(run::run(args, &open()?, console)),
-        Some(CliCommand::Logs(args)) => block_on(logs::run(args, &open()?, console)),
-        Some(CliCommand::Cost) => block_on(cost::run(&open()?, console)),
+        Some(CliCommand::Logs(args)) => {
+            look(global, environment, console, async |it| logs::run(args, it, global.dry_run, console).await)
+        }
+        Some(CliCommand::Cost) => look(global, environment, console, async |it| cost::run(it, console).await),
         Some(CliCommand::History(args)) => {
             log::start(global, console);
             block_on(history::run(args, global, environment, console))
         }
+        Some(CliCommand::Init(args)) if args.undo => block_on(init::undo(args, &open()?, console)),
         Some(CliCommand::Init(args)) => {
             log::start(global, console);
             block_on(init::run(args, global, environment, console))
@@ -127,8 +135,19 @@ fn dispatch(cli: &Cli, environment: &Environment, console: Console) -> Result<Ex
             block_on(simulate::run(args, console))
         }
         Some(CliCommand::Demo(args)) => demo::run(args, global, environment, console),
-        None => interface::run(&Session::open_all(global, environment, console)?, None, global, environment, console),
+        None => interface::run(None, global, environment, console),
     }
+}
+
+/// Runs a command that also works on a group of an account without a configuration.
+fn look(
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+    run: impl AsyncFnOnce(Subject) -> Result<Exit, Failure>,
+) -> Result<Exit, Failure> {
+    log::start(global, console);
+    block_on(Box::pin(with_subject(global, environment, console, run)))
 }
 
 #[cfg(test)]

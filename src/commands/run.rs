@@ -21,6 +21,7 @@ use crate::program::console::{Console, Ink, Style};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
 use crate::program::signals::Signals;
+use crate::program::subject::Subject;
 use crate::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_shell};
 use crate::text::escape;
 
@@ -38,7 +39,7 @@ pub async fn run(args: &RunArgs, session: &Session, console: Console) -> Result<
     if session.config.read_only && !session.dry_run {
         return Err(Refusal::ReadOnly.into());
     }
-    let observation = DropletChoice::read_cluster(&args.on, session).await?;
+    let observation = DropletChoice::read_cluster(&args.on, Subject::Cluster(session)).await?;
     let choice = DropletChoice::new(&args.on, &observation)?.without_guests(&observation, console);
     let droplets: Vec<&Droplet> =
         observation.members.iter().filter(|m| choice.contains(m)).map(|m| &m.droplet).collect();

@@ -7,19 +7,19 @@ use crate::cli::SshArgs;
 use crate::cluster::{Droplet, Outliers, Role};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
-use crate::program::session::Session;
+use crate::program::subject::Subject;
 use crate::ssh::{SshError, check_running};
 use crate::text::escape;
 
 /// Replaces this process with `ssh`.
-pub async fn run(args: &SshArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+pub async fn run(args: &SshArgs, subject: Subject<'_>, is_dry_run: bool, console: Console) -> Result<Exit, Failure> {
     let droplet = match &args.name {
-        Some(name) => find_member(&session.observer().read().await?, name, Role::Clone)?.droplet.clone(),
-        None => choose_sickest(session, console).await?,
+        Some(name) => find_member(&subject.read(false).await?, name, Role::Clone)?.droplet.clone(),
+        None => choose_sickest(subject, console).await?,
     };
     let failure = |error: SshError| Failure::new(Exit::Failed, format!("{}: {error}", escape(&droplet.name)));
-    let mut command = session.config.ssh.shell(&droplet).map_err(failure)?;
-    if session.dry_run {
+    let mut command = subject.config().ssh.shell(&droplet).map_err(failure)?;
+    if is_dry_run {
         let line = format!("ssh {}", shell_words::join(command.get_args().map(|word| word.to_string_lossy())));
         console.show(|| serde_json::json!({ "dryRun": true, "command": line }), || format!("{line}\n"))?;
         return Ok(Exit::Done);
@@ -27,9 +27,9 @@ pub async fn run(args: &SshArgs, session: &Session, console: Console) -> Result<
     Err(failure(SshError::Start(command.exec().to_string())))
 }
 
-async fn choose_sickest(session: &Session, console: Console) -> Result<Droplet, Failure> {
-    let observation = session.observe_symptoms().await?;
-    let outliers = Outliers::new(&observation.members, observation.at, session.policy().stale_after);
+async fn choose_sickest(subject: Subject<'_>, console: Console) -> Result<Droplet, Failure> {
+    let observation = subject.observe_symptoms().await?;
+    let outliers = Outliers::new(&observation.members, observation.at, subject.policy().stale_after);
     let mut members = outliers.sickest_first(&observation.members).into_iter();
     let member = members.find(|member| check_running(&member.droplet).is_ok());
     let member = member.ok_or_else(|| Failure::new(Exit::Failed, "no droplet is running. See `dropscale status`"))?;

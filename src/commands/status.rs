@@ -1,46 +1,69 @@
 //! `status`: shows the metrics and the recommended action, once or with `--watch` until a signal ends it. Changes nothing.
 
+mod group;
+
+use std::sync::Arc;
+
+use serde_json::Value;
 use tokio::time::sleep;
 
 use super::text;
 use crate::cli::{OutputFormat, StatusArgs};
-use crate::cloud::Cloud;
+use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{Observation, Problem};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::json;
 use crate::program::json::StatusValues;
 use crate::program::session::Session;
+use crate::program::subject::Subject;
 use crate::worker::{Evaluation, Outage};
 
 /// Runs the command.
-pub async fn run(args: &StatusArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
-    if args.watch {
-        return watch(session, console).await;
+pub async fn run(args: &StatusArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
+    match subject {
+        Subject::Cluster(session) => {
+            let mut controller = session.status_controller();
+            let read = async || {
+                let evaluation = controller.evaluate().await?;
+                let status = status(&evaluation, session);
+                Ok((json::status(status), text::status(status, console.style), Arc::clone(&evaluation.observation)))
+            };
+            show(args, subject, console, read).await
+        }
+        Subject::Group(watched) => {
+            show(args, subject, console, async || group::status(watched, console.style).await).await
+        }
     }
-    let evaluation = session.status_controller().evaluate().await?;
-    let status = status(&evaluation, session);
-    console.show(|| json::status(status), || text::status(status, console.style))?;
-    Ok(exit_code(&evaluation.observation))
 }
 
-/// Shows the status at each refresh. Keeps retrying while the API fails.
-async fn watch(session: &Session, console: Console) -> Result<Exit, Failure> {
-    let (mut controller, mut outage) = (session.status_controller(), Outage::default());
-    let interval = session.spec().timing.poll;
+/// A document, a text, and what they describe.
+type StatusOutput = (Value, String, Arc<Observation>);
+
+/// Shows the status once, or at each refresh. Then it keeps retrying while the API fails.
+async fn show(
+    args: &StatusArgs,
+    subject: Subject<'_>,
+    console: Console,
+    mut read: impl AsyncFnMut() -> Result<StatusOutput, CloudError>,
+) -> Result<Exit, Failure> {
+    if !args.watch {
+        let (document, text, observation) = read().await?;
+        console.show(|| document, || text)?;
+        return Ok(exit_code(&observation));
+    }
+    let (interval, client, mut outage) = (subject.spec().timing.poll, subject.client(), Outage::default());
     loop {
-        let delay = match controller.evaluate().await {
-            Ok(evaluation) => {
+        let delay = match read().await {
+            Ok((document, text, observation)) => {
                 outage = Outage::default();
-                let status = status(&evaluation, session);
                 match console.format {
-                    OutputFormat::Json => console.document_line(&json::status(status))?,
-                    OutputFormat::Text => console.redraw(&text::status(status, console.style))?,
+                    OutputFormat::Json => console.document_line(&document)?,
+                    OutputFormat::Text => console.redraw(&text)?,
                 }
-                evaluation.observation.refresh_interval(interval)
+                observation.refresh_interval(interval)
             }
             Err(error) => {
-                let client = &session.client;
                 let retry = outage.fail(&error, client.clock().now(), client.usage(), interval);
                 if retry.is_new {
                     let text = format!("{}. Retrying automatically", error.explain());

@@ -134,7 +134,7 @@ pub fn price(price: Option<Price>) -> String {
     price.map_or_else(|| "unknown".to_owned(), |price| format!("${:.2}/mo", price.monthly))
 }
 
-fn cost(cost: Cost) -> String {
+pub fn cost(cost: Cost) -> String {
     let at_least = if cost.unknown > 0 { "at least " } else { "" };
     format!("{at_least}${:.2}/mo", cost.monthly)
 }
@@ -165,7 +165,7 @@ pub fn status(
     text.push('\n');
     text += &rules(decision, style);
     text.push('\n');
-    text += &members(observation, decision, style);
+    text += &members(observation, &decision.rules, style);
     text.push('\n');
     text += &self::decision(decision, style);
     if let Some(forecast) = decision.forecast {
@@ -276,10 +276,11 @@ fn vote(rule: &Rule) -> Cell {
     }
 }
 
-fn members(observation: &Observation, decision: &Decision, style: Style) -> String {
+/// Returns the table of droplets, with the metrics that are known or have a rule.
+pub fn members(observation: &Observation, rules: &[Rule], style: Style) -> String {
     let is_shown = |metric: &Metric| {
         let has_data = observation.members.iter().any(|member| member.readings.contains_key(metric));
-        metric.scope() == Scope::Droplet && (has_data || decision.rules.iter().any(|rule| rule.metric == *metric))
+        metric.scope() == Scope::Droplet && (has_data || rules.iter().any(|rule| rule.metric == *metric))
     };
     let metrics: Vec<Metric> = Metric::ALL.into_iter().filter(is_shown).collect();
     let mut titles = vec!["DROPLET", "ID", "ROLE", "STATUS", "HEALTH"];

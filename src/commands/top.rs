@@ -16,7 +16,7 @@ use crate::cluster::{DropletId, Member, Observation, Outliers};
 use crate::live::{Anomaly, Gauge, LiveSample, ProgramUsage, Sampler, Silence, Timeline, find_anomalies};
 use crate::program::console::{Console, Style, safe};
 use crate::program::exit::{Exit, Failure};
-use crate::program::session::Session;
+use crate::program::subject::Subject;
 use crate::ssh::{MAX_STREAMS, SshError};
 
 const MAX_PROGRAMS: usize = 10;
@@ -29,21 +29,21 @@ struct TopRow<'a> {
 }
 
 /// Runs the command.
-pub async fn run(args: &TopArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
-    let observation = DropletChoice::read_cluster(&[], session).await?;
-    let mut sampler = Sampler::new(Arc::new(session.config.ssh.clone()), Arc::new(SystemClock));
+pub async fn run(args: &TopArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
+    let observation = DropletChoice::read_cluster(&[], subject).await?;
+    let mut sampler = Sampler::new(Arc::new(subject.config().ssh.clone()), Arc::new(SystemClock));
     if args.watch {
-        return watch(sampler, observation, session, console).await;
+        return watch(sampler, observation, subject, console).await;
     }
     let (mut timeline, mut finished) = (Timeline::default(), BTreeMap::<DropletId, TopRow>::new());
-    let outliers = Outliers::new(&observation.members, observation.at, session.policy().stale_after);
+    let outliers = Outliers::new(&observation.members, observation.at, subject.policy().stale_after);
     console.progress("Connecting …");
     // In a large cluster, each finished droplet makes room for another one.
     while finished.len() < observation.count() {
         let unread = observation.members.iter().filter(|member| !finished.contains_key(&member.droplet.id));
         sampler.set_members(unread, &[], &outliers);
         timeline.add(sampler.next().await);
-        for row in rows(&timeline, &observation, session) {
+        for row in rows(&timeline, &observation, subject) {
             if matches!(row.sample, Ok(_) | Err(Silence::Failed(_))) {
                 finished.entry(row.member.droplet.id).or_insert(row);
             }
@@ -58,22 +58,22 @@ pub async fn run(args: &TopArgs, session: &Session, console: Console) -> Result<
 async fn watch(
     mut sampler: Sampler,
     mut observation: Observation,
-    session: &Session,
+    subject: Subject<'_>,
     console: Console,
 ) -> Result<Exit, Failure> {
     if observation.count() > MAX_STREAMS {
         console.warn(&format!("reading {MAX_STREAMS} of {} droplets, the sickest first", observation.count()));
-        observation = session.observe_symptoms().await?;
+        observation = subject.observe_symptoms().await?;
     }
-    let outliers = Outliers::new(&observation.members, observation.at, session.policy().stale_after);
-    let (mut timeline, mut later) = (Timeline::default(), pin!(refreshes(session, &observation, console)));
+    let outliers = Outliers::new(&observation.members, observation.at, subject.policy().stale_after);
+    let (mut timeline, mut later) = (Timeline::default(), pin!(refreshes(subject, &observation, console)));
     loop {
         sampler.set_members(&observation.members, &[], &outliers);
         tokio::select! {
             Some(next) = later.next() => observation = next,
             batch = sampler.next() => {
                 timeline.add(batch);
-                let rows = rows(&timeline, &observation, session);
+                let rows = rows(&timeline, &observation, subject);
                 match console.format {
                     OutputFormat::Json => console.document_line(&document(&rows, timeline.second))?,
                     OutputFormat::Text => console.redraw(&table(&rows, console.style))?,
@@ -83,8 +83,8 @@ async fn watch(
     }
 }
 
-fn rows<'a>(timeline: &Timeline, observation: &'a Observation, session: &Session) -> Vec<TopRow<'a>> {
-    let anomalies = find_anomalies(timeline, session.spec().timing.boot, session.policy().warn_disk);
+fn rows<'a>(timeline: &Timeline, observation: &'a Observation, subject: Subject<'_>) -> Vec<TopRow<'a>> {
+    let anomalies = find_anomalies(timeline, subject.spec().timing.boot, subject.policy().warn_disk);
     let row = |member: &'a Member| TopRow {
         member,
         sample: timeline.sample(&member.droplet).cloned(),

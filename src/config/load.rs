@@ -87,6 +87,15 @@ pub fn load(flags: &Flags, environment: &Environment) -> Result<Config, ConfigEr
     read(&read_file(&path)?, Some(&path), flags, environment, true)
 }
 
+/// Returns the settings if they are valid and contain no cluster. Otherwise [`load`] has the clusters or the mistakes.
+pub(crate) fn load_without_cluster(flags: &Flags, environment: &Environment) -> Option<Config> {
+    let path = flags.config.clone().or_else(|| environment.default_config_path().filter(|path| path.exists()));
+    let text = path.as_deref().map(read_file).transpose().ok()?;
+    read(&text.unwrap_or_default(), path.as_deref(), flags, environment, false)
+        .ok()
+        .filter(|config| config.clusters.is_empty())
+}
+
 fn read_file(path: &Path) -> Result<String, ConfigError> {
     read_text(path, MAX_FILE_BYTES).map_err(|error| {
         let advice = if path.exists() { "" } else { ". `dropscale init` creates a configuration file" };
@@ -203,7 +212,7 @@ fn no_cluster(path: Option<&Path>, environment: &Environment) -> ConfigError {
         (None, Some(path)) => {
             let path = path.display();
             format!(
-                "no configuration found. Run `dropscale init` to create {path}, or `dropscale demo` to try dropscale"
+                "no configuration found. Run `dropscale init` to create {path}, `dropscale` to see your droplets, or `dropscale demo` to try dropscale"
             )
         }
         (None, None) => "no configuration found. Pass a file with --config".to_owned(),

@@ -39,6 +39,7 @@ pub use field::{Fallback, FieldInfo, Section};
 pub use file::read_text;
 pub use flags::Flags;
 pub use input::Setting;
+pub(crate) use load::load_without_cluster;
 pub use load::{Config, fields, load, load_existing, parse_str};
 pub use moment::Moment;
 pub use new_cluster::NewCluster;

@@ -41,6 +41,8 @@ pub enum KeyAction {
     PageDown,
     First,
     Last,
+    /// Opens or closes the page of the account.
+    Account,
     NextCluster,
     PreviousCluster,
     /// Opens the cluster with this index.
@@ -71,6 +73,12 @@ impl KeyAction {
     #[must_use]
     pub fn needs_confirmation(self) -> bool {
         matches!(self, Self::Operate(_) | Self::ToggleAuto | Self::Limits | Self::TakeBack)
+    }
+
+    /// Returns true for actions that mean nothing in a group that is only watched.
+    pub(crate) fn needs_configuration(self) -> bool {
+        self.needs_confirmation()
+            || matches!(self, Self::NewRelease | Self::Release { .. } | Self::Page("release" | "why"))
     }
 
     /// Returns true for actions that move a selection, a cursor or a text.

@@ -4,8 +4,12 @@
 //! `schedule` decides which metrics are due, and `sampling` for which droplets. `job` fetches them, `convert` turns the API's
 //! series into metrics, and `samples` keeps them. `health` reads the health checks, `history` calculates the past load.
 //! `resolve` finds the resources that the configuration names, and `budget` limits how often detail pages are updated.
+//!
+//! `account` lists a whole account, `watched` reads the metrics of its groups, and `allowance` limits the requests of both.
 
+mod account;
 mod account_tags;
+mod allowance;
 mod assemble;
 mod budget;
 mod convert;
@@ -20,6 +24,7 @@ mod samples;
 mod sampling;
 mod schedule;
 mod trial;
+mod watched;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -37,7 +42,9 @@ use crate::cluster::{
 use crate::policy::FORECAST_RANGE;
 use crate::policy::target::LOOKBACK_STEPS;
 
+pub(crate) use account::{Gap, listing_requests, read_account};
 use account_tags::AccountTags;
+pub(crate) use allowance::Allowance;
 use assemble::{assemble, read_release};
 pub use budget::{detail_interval, steps_per_reading};
 use creation::CreationTime;
@@ -50,6 +57,7 @@ pub use resolve::find_image;
 pub use samples::Samples;
 use schedule::FetchSchedule;
 use trial::TrialReader;
+pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
 
 /// Requests for metrics that run in parallel. With fewer, the first refresh of a cluster would take many round trips.
 const PARALLEL_REQUESTS: usize = 48;

@@ -53,7 +53,7 @@ pub async fn read_past_traffic(
     let Ok(balancer) = balancer else { return Ok(PastTraffic::default()) };
     let windows = windows(observation.at, range, spec.timing.metrics_step);
     let (Some(first), Some(last)) = (windows.first(), windows.last()) else { return Ok(PastTraffic::default()) };
-    let jobs = windows.iter().map(|window| requests_job(balancer, *window));
+    let jobs: Vec<Job> = windows.iter().map(|window| requests_job(balancer, *window)).collect();
     let responses = stream::iter(jobs).map(|job| async move { fetch(cloud, &job).await });
     let responses: Vec<_> = responses.buffered(PARALLEL_REQUESTS).try_collect().await?;
     let samples = responses.iter().flat_map(|response| convert::load_balancer(Metric::Requests, response));
@@ -103,7 +103,8 @@ async fn read_cpu(
     window: Window,
 ) -> Result<BTreeMap<Timestamp, Vec<f64>>, CloudError> {
     let Source::Droplet(series) = Metric::Cpu.source() else { return Ok(BTreeMap::new()) };
-    let droplets = observation.serving().map(|member| &member.droplet).take(MEASURED_DROPLETS);
+    let droplets: Vec<Droplet> =
+        observation.serving().take(MEASURED_DROPLETS).map(|member| member.droplet.clone()).collect();
     let responses = stream::iter(droplets).map(|droplet| async move {
         let job = Job::Droplet { id: droplet.id, metrics: vec![Metric::Cpu], series, window, span: Span::Past };
         Ok::<_, CloudError>(convert::droplet(Metric::Cpu, &fetch(cloud, &job).await?, &droplet.size))

@@ -38,6 +38,10 @@ impl Samples {
         self.revision += u64::from(changed);
     }
 
+    pub(super) fn copy_droplets(&mut self, from: &Self, ids: impl Iterator<Item = DropletId>) {
+        self.droplets.extend(ids.filter_map(|id| Some((id, from.droplets.get(&id)?.clone()))));
+    }
+
     pub(super) fn add_balancer(&mut self, metric: Metric, samples: Vec<Sample>) {
         let changed = self.balancer.entry(metric).or_default().merge(samples);
         self.revision += u64::from(changed);

@@ -37,7 +37,7 @@ pub(super) const FINE_STEPS: u32 = 400;
 const MAX_SHOWN_STEPS: u32 = 15;
 
 /// In this many steps, at most this many disks are read, each once.
-const DISK_STEPS: u32 = 15;
+pub(super) const DISK_STEPS: u32 = 15;
 const MAX_DISKS: usize = 50;
 
 pub(super) const HOUR: Duration = Duration::from_secs(3600);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::Schedule;
-use crate::cluster::Metric;
+use crate::cluster::{Group, Metric, Timing};
 
 /// The thresholds of metrics. A metric without an entry is ignored.
 pub type Thresholds = BTreeMap<Metric, f64>;
@@ -145,6 +145,21 @@ impl Default for Policy {
 }
 
 impl Policy {
+    /// Returns the limits that a watched group is shown with. Only a pool has any.
+    pub(crate) fn watched(group: &Group, timing: &Timing) -> Self {
+        let (min, max) = group.pool().and_then(|pool| pool.limits).unwrap_or_default();
+        let targets = group.pool().map(|pool| pool.targets.clone()).unwrap_or_default();
+        // Its metrics are read less often while requests are scarce.
+        Self {
+            min,
+            max,
+            targets,
+            metrics_step: timing.metrics_step,
+            stale_after: timing.metrics_silent * 2,
+            ..Self::default()
+        }
+    }
+
     /// The metrics that decisions depend on: those with a target, or else those with a threshold.
     pub fn metrics(&self) -> impl Iterator<Item = Metric> {
         let has_threshold = |m: &Metric| self.scale_up.contains_key(m) || self.scale_down.contains_key(m);

@@ -12,6 +12,7 @@ mod printer;
 mod request_cache;
 pub mod session;
 pub mod signals;
+pub mod subject;
 pub mod unfinished;
 mod yaml;
 

@@ -13,7 +13,7 @@ use super::request_cache::RequestCache;
 use crate::cli::Global;
 use crate::cloud::digitalocean::{Client, ClientOptions, TokenSource};
 use crate::cluster::{ClusterSpec, Metric, Nonce, Observation};
-use crate::config::{self, Config, Environment, Flags};
+use crate::config::{self, Config, Environment, Flags, Token};
 use crate::journal::{Author, JournalWriter};
 use crate::observe::{MetricSelection, Observer};
 use crate::policy::{ForecastMode, Policy};
@@ -54,24 +54,14 @@ impl Session {
     /// `flags` replace those in `global`.
     fn open_with(flags: &Flags, global: &Global, environment: &Environment, console: Console) -> Result<Self, Failure> {
         let config = config::load(flags, environment)?;
-        let token = config::token(flags, environment)?;
-        for warning in config.warnings.iter().chain(&token.warnings) {
-            console.warn(warning);
-        }
-        // Another context may be current when the token is read again, but its account is not the one that is managed.
-        let same_flags = Flags { context: token.context.clone(), ..flags.clone() };
-        let same_environment = environment.clone();
-        let token_source: TokenSource =
-            Arc::new(move || config::token(&same_flags, &same_environment).ok().map(|token| token.secret));
-        let options = ClientOptions::new(config.api_url.clone(), token.secret);
-        let client = Arc::new(Client::new(ClientOptions { token_source: Some(token_source), ..options })?);
+        let (client, token_origin) = connect(&config, config::token(flags, environment)?, flags, environment, console)?;
         let state_folder = environment.state_folder();
         let cache = |folder| RequestCache::new(folder, &config.api_url.to_string(), &config.cluster().spec);
         let request_cache = state_folder.as_deref().map(cache);
         let folder = state_folder.filter(|_| config.journal);
         let journal_writer = folder.map(|folder| Arc::new(JournalWriter::new(&folder, author(environment))));
         let command_flags = ClusterFlags::new(global, &config);
-        let (token_origin, dry_run) = (token.origin, global.dry_run);
+        let dry_run = global.dry_run;
         Ok(Self { config, token_origin, client, dry_run, command_flags, journal_writer, request_cache })
     }
 
@@ -152,6 +142,27 @@ impl Drop for Session {
             writer.flush();
         }
     }
+}
+
+/// Returns a client, and the origin of its token. Without a cluster, it only reads.
+pub(super) fn connect(
+    config: &Config,
+    token: Token,
+    flags: &Flags,
+    environment: &Environment,
+    console: Console,
+) -> Result<(Arc<Client>, String), Failure> {
+    for warning in config.warnings.iter().chain(&token.warnings) {
+        console.warn(warning);
+    }
+    // Another context may be current when the token is read again, but its account is not the one that is managed.
+    let same_flags = Flags { context: token.context.clone(), ..flags.clone() };
+    let same_environment = environment.clone();
+    let token_source: TokenSource =
+        Arc::new(move || config::token(&same_flags, &same_environment).ok().map(|token| token.secret));
+    let options = ClientOptions::new(config.api_url.clone(), token.secret);
+    let options = ClientOptions { token_source: Some(token_source), only_reads: config.clusters.is_empty(), ..options };
+    Ok((Arc::new(Client::new(options)?), token.origin))
 }
 
 fn author(environment: &Environment) -> Author {

@@ -49,6 +49,25 @@ pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
     findings
 }
 
+/// Returns what is wrong with a group that is only watched. None of the solutions needs a configuration.
+pub(crate) fn watched_findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Finding> {
+    let of_droplet = |member: &Member| {
+        let droplet = &member.droplet;
+        let kinds = [check_serving(member, observation, spec), check_metrics(member, spec), check_disk(member, policy)];
+        let finding = |kind| {
+            let command = match kind {
+                FindingKind::Off => Some(power_on_command(droplet.id)),
+                FindingKind::NoMetrics { silent_for: None } => Some(droplet.install_agent_command()),
+                _ => None,
+            };
+            Finding { command, ..Finding::for_droplet(kind, droplet, false) }
+        };
+        kinds.into_iter().flatten().map(finding).collect::<Vec<_>>()
+    };
+    let errors = check_errors(observation, spec, policy).map(Finding::for_cluster);
+    errors.into_iter().chain(observation.members.iter().flat_map(of_droplet)).collect()
+}
+
 fn check_cluster(observation: &Observation, policy: &Policy) -> Vec<FindingKind> {
     let mut found = Vec::new();
     if observation.count() > policy.max + observation.extra_places() {

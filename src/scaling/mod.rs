@@ -14,6 +14,7 @@ mod finding;
 mod findings;
 mod housekeeping;
 mod lease;
+mod leave;
 mod operation;
 mod operations;
 mod plan;
@@ -31,9 +32,11 @@ pub use crate::policy::{NotRemovable, Refusal};
 pub use crate::release::Deployment;
 pub use adopt::{AdoptError, adopt, check_adoptable, operation_tags};
 pub use finding::{Finding, FindingGroup, FindingKey, FindingKind, Level, group_findings};
+pub(crate) use findings::watched_findings;
 pub use findings::{findings, other_limits};
 pub use housekeeping::{delete_tags, expired_tags, has_recent_unused_tags, unused_tags};
 pub use lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
+pub(crate) use leave::{Departure, LeaveError};
 pub use operation::{Operation, OperationKind};
 pub use operations::{
     Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests, unfinished_clones,

@@ -15,6 +15,7 @@ pub use inventory::{Configured, Inventory};
 pub(crate) use names::unused as unused_name;
 pub use proposal::{Candidate, Proposal, ProposalError, Wanted, Wishes, propose};
 pub use snapshot::SNAPSHOT_TIME;
+pub(crate) use steps::SNAPSHOT_MONTHLY_PER_GB;
 pub use steps::SetupStep;
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use crate::cluster::{Droplet, LoadBalancer, Membership, RETIRED_TAG};
 const BALANCER_MONTHLY: f64 = 12.0;
 
 /// The price of a snapshot, in dollars per GB and month.
-const SNAPSHOT_MONTHLY_PER_GB: f64 = 0.06;
+pub const SNAPSHOT_MONTHLY_PER_GB: f64 = 0.06;
 
 /// A step that changes something in the account.
 #[derive(Debug, Clone, Copy, PartialEq)]

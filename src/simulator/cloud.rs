@@ -14,7 +14,7 @@ use crate::cloud::{
 };
 use crate::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId,
-    LoadBalancerSeries, Size,
+    LoadBalancerSeries, Pool, PoolEvent, Size,
 };
 
 /// The API's maximum.
@@ -281,6 +281,18 @@ impl Cloud for SimulatedCloud {
     async fn pool_members(&self) -> Result<Vec<DropletId>> {
         let path = "/v2/droplets/autoscale".to_owned();
         self.call("GET", path, |world| Ok(world.pool_members().into_iter().map(DropletId).collect())).await
+    }
+
+    async fn pools(&self) -> Result<Vec<Pool>> {
+        let pools = self.call("GET", "/v2/droplets/autoscale".to_owned(), |world| Ok(world.pools())).await?;
+        for pool in &pools {
+            self.call("GET", format!("/v2/droplets/autoscale/{}/members", pool.id), |_| Ok(())).await?;
+        }
+        Ok(pools)
+    }
+
+    async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {
+        self.call("GET", format!("/v2/droplets/autoscale/{pool}/history"), |world| Ok(world.pool_history())).await
     }
 
     async fn firewalls(&self) -> Result<Vec<Firewall>> {

@@ -65,6 +65,8 @@ pub struct Machine {
     /// Queued work in CPU seconds.
     queue: f64,
     pub(super) busy_vcpus: f64,
+    /// The vCPUs that work of its own keeps busy. Only droplets beside the cluster have any.
+    pub(super) own_vcpus: Option<f64>,
     /// When a program started that takes a vCPU as far as requests leave it, in seconds since 1970.
     pub(super) runaway_since_s: Option<i64>,
     metrics: Snapshot,
@@ -87,6 +89,7 @@ impl Machine {
             variation: 0.94 + 0.12 * fastrand::Rng::with_seed(seed).f64(),
             queue: 0.0,
             busy_vcpus: 0.0,
+            own_vcpus: None,
             runaway_since_s: None,
             metrics: Snapshot { memory_total, disk_size, disk_free: disk_size * 0.7, ..Snapshot::default() },
             response: Response::default(),
@@ -100,7 +103,7 @@ impl Machine {
         if seconds <= 0.0 {
             return;
         }
-        let demand = requests_per_second * CPU_SECONDS * self.variation + IDLE_VCPUS;
+        let demand = (requests_per_second * CPU_SECONDS + self.own_vcpus.unwrap_or(0.0)) * self.variation + IDLE_VCPUS;
         let work = demand * seconds + self.queue;
         let done = work.min(self.vcpus * seconds);
         let max_queue = self.vcpus * MAX_QUEUE_S;

@@ -59,6 +59,12 @@ pub struct Scenario {
     /// Other resources in the account.
     #[serde(default)]
     pub others: OthersConfig,
+    /// More droplets beside the cluster.
+    #[serde(default)]
+    pub droplets: Vec<DropletsConfig>,
+    /// Whether the demo starts without a configuration, on the page of the account.
+    #[serde(default)]
+    pub watched: bool,
     /// The load.
     pub workload: WorkloadConfig,
     /// Faults of the API.
@@ -247,6 +253,8 @@ pub struct FirewallConfig {
     pub name: String,
     /// The tag of the droplets that it protects; without it, it lists the base droplet.
     pub tag: Option<String>,
+    /// A tag whose droplets may connect.
+    pub source_tag: Option<String>,
 }
 
 /// Boot and shutdown of droplets.
@@ -366,4 +374,42 @@ pub struct OthersConfig {
     pub load_balancers: u32,
     /// Tags.
     pub tags: u32,
+}
+
+/// Droplets beside the cluster, with a steady load.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct DropletsConfig {
+    /// Their name. Several get a number.
+    pub name: String,
+    /// How many there are.
+    pub count: u16,
+    /// Their size.
+    pub size: String,
+    /// Their tags. `pool` puts them into the Autoscale Pool.
+    pub tags: Vec<String>,
+    /// The busy share of their CPU, from 0 to 1.
+    pub cpu: f64,
+    /// The used share of the last one's disk.
+    pub disk: f64,
+    /// Whether they have the metrics agent.
+    pub agent: bool,
+    /// Whether they are powered off.
+    pub off: bool,
+}
+
+impl Default for DropletsConfig {
+    fn default() -> Self {
+        let size = ClusterConfig::default().size;
+        Self {
+            name: "droplet".to_owned(),
+            count: 1,
+            size,
+            tags: Vec::new(),
+            cpu: 0.1,
+            disk: 0.3,
+            agent: true,
+            off: false,
+        }
+    }
 }

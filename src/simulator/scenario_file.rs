@@ -31,9 +31,10 @@ pub enum ScenarioError {
 }
 
 /// The names and files of the built-in scenarios.
-const EMBEDDED: [(&str, &str); 11] = [
+const EMBEDDED: [(&str, &str); 12] = [
     ("demo", include_str!("../../assets/scenarios/demo.toml")),
     ("shop", include_str!("../../assets/scenarios/shop.toml")),
+    ("account", include_str!("../../assets/scenarios/account.toml")),
     ("calm", include_str!("../../assets/scenarios/calm.toml")),
     ("burst", include_str!("../../assets/scenarios/burst.toml")),
     ("flaky", include_str!("../../assets/scenarios/flaky.toml")),
@@ -110,7 +111,8 @@ impl Scenario {
             ("boot.sick", self.boot.sick),
             ("metrics.silent", self.metrics.silent),
         ];
-        if let Some((key, value)) = shares.into_iter().find(|(_, value)| !is_share(*value)) {
+        let others = self.droplets.iter().flat_map(|it| [("droplets.cpu", it.cpu), ("droplets.disk", it.disk)]);
+        if let Some((key, value)) = shares.into_iter().chain(others).find(|(_, value)| !is_share(*value)) {
             return Err(format!("{key} must be between 0 and 1, not {value}"));
         }
         if let Some(fault) = self.faults.iter().find(|fault| !is_share(fault.probability)) {
@@ -122,9 +124,10 @@ impl Scenario {
         if self.latency.min > self.latency.max {
             return Err("latency.min must not be greater than latency.max".to_owned());
         }
-        if size::by_slug(&self.cluster.size).is_none() {
+        let mut sizes = self.droplets.iter().map(|it| ("droplets", &it.size)).chain([("cluster", &self.cluster.size)]);
+        if let Some((table, size)) = sizes.find(|(_, size)| size::by_slug(size).is_none()) {
             let sizes: Vec<&str> = size::SIZES.iter().map(|size| size.slug).collect();
-            return Err(format!("unknown cluster.size {:?}. Use one of {}", self.cluster.size, sizes.join(", ")));
+            return Err(format!("unknown {table}.size {size:?}. Use one of {}", sizes.join(", ")));
         }
         Ok(())
     }

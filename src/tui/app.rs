@@ -1,5 +1,6 @@
 //! The app without its terminal: the open pages, the overlay in front of them, and the state that they share.
 
+mod account;
 mod keys;
 mod live;
 
@@ -14,6 +15,8 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Margin, Rect};
 use tui_input::InputRequest;
 
+use account::AccountVisit;
+
 use super::Options;
 use super::demo::Demo;
 use super::frame::{self, Toast};
@@ -21,7 +24,7 @@ use super::live::Live;
 use super::live_feed::LiveRequest;
 use super::mouse::Pointer;
 use super::overlays::edit_request;
-use super::pages::{self, Dashboard, LogsPage};
+use super::pages::{self, LogsPage};
 use super::view::{Context, Effect, Hint, LogScope, Settings, Target, Targets, Task, View};
 use crate::cluster::{DropletId, format_duration};
 use crate::keymap::{KeyAction, KeyContext};
@@ -54,7 +57,7 @@ struct AppShared {
 impl AppShared {
     fn context<'a>(&'a self, filter: &'a str) -> Context<'a> {
         let Self { options, state, settings, now, is_paused, live, targets } = self;
-        let cluster = &state.clusters[settings.cluster];
+        let cluster = state.cluster(settings.cluster);
         Context {
             state,
             cluster,
@@ -90,6 +93,7 @@ pub struct App {
     is_too_small: bool,
     /// The droplet whose details the worker fetches, with its cluster.
     inspected: Option<(usize, DropletId)>,
+    visit: AccountVisit,
     reads_logs: bool,
     live_request: Option<LiveRequest>,
     tasks: Vec<Task>,
@@ -100,7 +104,9 @@ impl App {
     #[must_use]
     pub fn new(state: Arc<AppState>, options: Options) -> Self {
         let settings = Settings {
-            cluster: options.cluster.min(state.clusters.len().saturating_sub(1)),
+            cluster: options.cluster.min(
+                (state.clusters.len() + state.account.as_ref().map_or(0, |it| it.watched.len())).saturating_sub(1),
+            ),
             range: options.range,
             columns: options.columns.clone(),
             sort: None,
@@ -120,7 +126,8 @@ impl App {
         let mut app = Self {
             shared,
             latest: state,
-            pages: vec![Page { name: "", view: Box::<Dashboard>::default(), filter: String::new() }],
+            pages: Vec::new(),
+            visit: AccountVisit::default(),
             overlay: None,
             toasts: Vec::new(),
             pointer: Pointer::default(),
@@ -131,6 +138,7 @@ impl App {
             live_request: None,
             tasks: Vec::new(),
         };
+        app.open_first_page(None);
         app.update_time();
         app.reset_live();
         if let Some(name) = first_page {
@@ -264,6 +272,7 @@ impl App {
     /// Returns what the event loop has to do.
     pub fn take_tasks(&mut self) -> Vec<Task> {
         self.inspect_droplet();
+        self.report_shown();
         if self.pages.iter().all(|page| page.name != LOGS) && mem::take(&mut self.reads_logs) {
             self.tasks.push(Task::ReadLogs(None));
         }
@@ -301,6 +310,9 @@ impl App {
 
     /// Does what a key does.
     pub(super) fn press(&mut self, action: KeyAction) {
+        if self.overlay.is_none() && action.needs_configuration() && self.context().cluster.group.is_some() {
+            return self.offer_init();
+        }
         if self.shared.is_paused && action.needs_confirmation() {
             self.set_paused(false);
             self.toast(Level::Info, "The display is no longer paused");
@@ -344,7 +356,8 @@ impl App {
                     }
                 }
                 Effect::Press(action) => self.press(action),
-                Effect::SelectCluster(index) => self.select_cluster(index),
+                Effect::SelectCluster(index) => self.select_cluster(index, None),
+                Effect::OpenGroup(index, droplet) => self.select_cluster(index, droplet),
                 Effect::SetRange(range) => {
                     self.shared.settings.range = range;
                     // The charts may still look the same, because the history is being fetched or is shorter.
@@ -395,13 +408,14 @@ impl App {
     }
 
     /// Shows the dashboard of another cluster.
-    fn select_cluster(&mut self, cluster: usize) {
+    fn select_cluster(&mut self, cluster: usize, droplet: Option<DropletId>) {
         if cluster == self.shared.settings.cluster {
             return;
         }
         let range = self.shared.settings.range;
+        self.remember_page();
         self.shared.settings.cluster = cluster;
-        self.pages = vec![Page { name: "", view: Box::<Dashboard>::default(), filter: String::new() }];
+        self.open_first_page(droplet);
         self.tasks.extend([Command::Focus { cluster }, Command::Range { cluster, range }].map(Task::Send));
         self.reset_live();
     }
@@ -443,8 +457,7 @@ impl App {
         let last = self.pages.len() - 1;
         let Page { view, filter, .. } = &mut self.pages[last];
         let context = self.shared.context(filter);
-        let latest =
-            Context { state: &self.latest, cluster: &self.latest.clusters[context.settings.cluster], ..context };
+        let latest = Context { state: &self.latest, cluster: self.latest.cluster(context.settings.cluster), ..context };
         frame::draw_header(frame, header, &latest);
         // The text stands below the name of the cluster.
         view.draw(frame, body.inner(Margin::new(1, 0)), &context);

@@ -122,12 +122,13 @@ impl EventLoop {
                 }
                 continue;
             }
-            let tasks = self.app.take_tasks();
-            self.run_tasks(tasks);
             // A terminal that is gone may only be noticed by this error.
             if mem::take(&mut self.needs_redraw) && self.session.draw(|frame| self.app.draw(frame)).is_err() {
                 return Ok(TuiExit::Hangup);
             }
+            // Some depend on what was drawn.
+            let tasks = self.app.take_tasks();
+            self.run_tasks(tasks);
             let redraw_after = self.app.redraw_after();
             tokio::select! {
                 biased;

@@ -76,6 +76,7 @@ impl Fixture {
         let seen = observation(droplets);
         let cluster = ClusterState {
             spec: Arc::new(spec.clone()),
+            group: None,
             policy: Arc::new(policy.clone()),
             auto: true,
             connection: ConnectionState::Live,
@@ -94,6 +95,7 @@ impl Fixture {
         };
         let app = AppState {
             clusters: Vec::new(),
+            account: None,
             usage: Usage { hour_left: 4_812, sent: 188, ..Usage::default() },
             clock_offset: Some(SignedDuration::ZERO),
             read_only: false,

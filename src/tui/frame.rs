@@ -12,6 +12,7 @@ use super::status::{Status, stale_for};
 use super::view::{Context, Hint, Target};
 use super::widgets::key_hint;
 use super::widgets::live::live_status;
+use crate::cluster::GroupId;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::scaling::Level;
 use crate::text::{clean, is_safe, to_ascii};
@@ -45,6 +46,10 @@ pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context) {
             break;
         }
     }
+    if let Some(group) = &cluster.group {
+        let path = if group.id == GroupId::Account { "" } else { "account / " };
+        left.push(format!(" {path}{} ", fit(&group.name, 20)).bold().reversed());
+    }
     left.extend([" ".into(), Status::of_cluster(cluster).span(theme)]);
     let observation = cluster.observation.as_ref();
     if let Some(stale) = stale_for(cluster, context.now) {
@@ -67,6 +72,7 @@ pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context) {
         badge(" PAUSED ", theme.warning);
     }
     match (context.state.read_only, context.state.dry_run, cluster.auto) {
+        _ if cluster.group.is_some() => badge(" WATCHING ", theme.label),
         (_, true, _) => badge(" DRY RUN ", theme.warning),
         (true, ..) => badge(" READ-ONLY ", theme.warning),
         (.., true) if matches!(cluster.connection, ConnectionState::Failing { .. }) => {

@@ -79,7 +79,7 @@ async fn feed(
         }
         // The worker cannot publish while the state is borrowed.
         let (state, request) = (Arc::clone(&state.borrow_and_update()), request.borrow_and_update().clone());
-        let cluster = &state.clusters[request.cluster];
+        let cluster = state.cluster(request.cluster);
         if let Some(observation) = &cluster.observation {
             let outliers = Outliers::new(&observation.members, observation.at, cluster.policy.stale_after);
             sampler.set_members(&observation.members, &request.urgent, &outliers);

@@ -65,7 +65,7 @@ async fn feed(
 }
 
 fn choose_droplets<'a>(state: &'a AppState, request: &LogRequest) -> Option<Vec<&'a Droplet>> {
-    let cluster = &state.clusters[request.cluster];
+    let cluster = state.cluster(request.cluster);
     let observation = cluster.observation.as_deref()?;
     let outliers = Outliers::new(&observation.members, observation.at, cluster.policy.stale_after);
     let droplets = outliers.sickest_first(&observation.members).into_iter().map(|member| &member.droplet);

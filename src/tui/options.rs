@@ -99,7 +99,8 @@ impl Options {
 /// Returns the flag that a suggested command needs to select this cluster, after a space.
 #[must_use]
 pub fn cluster_flag(state: &AppState, cluster: &ClusterState) -> String {
-    if state.clusters.len() > 1 { format!(" --cluster {}", cluster.spec.name) } else { String::new() }
+    let is_needed = if cluster.group.is_some() { state.clusters.is_empty() } else { state.clusters.len() > 1 };
+    if is_needed { format!(" --cluster {}", shell_words::quote(&cluster.spec.name)) } else { String::new() }
 }
 
 /// Returns true if the locale uses UTF-8. Without a locale, as in a container, most terminals use it anyway.

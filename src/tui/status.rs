@@ -57,7 +57,7 @@ impl Status {
         }
         let Some(observation) = &cluster.observation else { return Self::new(Level::Info, "connecting") };
         let count = observation.count();
-        if observation.serving().next().is_none() {
+        if observation.serving().next().is_none() && (count == 0 || cluster.group.is_none()) {
             return match count {
                 0 => Self::new(Level::Warning, "no droplets"),
                 _ => Self::new(Level::Error, format!("down: 0 of {count} serving")),
@@ -75,6 +75,8 @@ impl Status {
             Self::new(Level::Warning, "too few droplets")
         } else if warnings > 0 {
             Self::new(Level::Warning, plural(warnings, "warning"))
+        } else if cluster.group.is_some() && observation.members.iter().any(|member| member.health != Health::Healthy) {
+            Self::new(Level::Done, "running")
         } else {
             Self::new(Level::Done, "healthy")
         }

@@ -64,6 +64,11 @@ pub trait View {
         Vec::new()
     }
 
+    /// The indices of the groups on the screen, the selected one first.
+    fn visible_groups(&self) -> Vec<usize> {
+        Vec::new()
+    }
+
     /// The droplet whose details are shown.
     fn inspected_droplet(&self) -> Option<DropletId> {
         None
@@ -229,6 +234,8 @@ pub enum Effect {
     Press(KeyAction),
     /// Selects the cluster with this index.
     SelectCluster(usize),
+    /// Opens a group of the account, with this droplet selected.
+    OpenGroup(usize, Option<DropletId>),
     /// Sets how far back charts go.
     SetRange(Duration),
     /// Pauses, and shows the live samples of this many seconds later.

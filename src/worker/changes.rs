@@ -46,6 +46,11 @@ impl Changes {
         events
     }
 
+    /// Returns what has changed in a group that is only watched.
+    pub fn find_watched(&mut self, observation: &Observation, findings: &[Finding]) -> Vec<EventKind> {
+        [self.compare_droplets(observation), self.compare_findings(findings)].concat()
+    }
+
     /// Finds droplets that were added or removed by others.
     fn compare_droplets(&mut self, observation: &Observation) -> Vec<EventKind> {
         // Clones that are still being added are reported when they are ready.

@@ -27,7 +27,7 @@ use crate::cloud::{Cloud, CloudError, TagSummary};
 use crate::cluster::{Bill, DropletId, INVOICE_INTERVAL, InvoiceItem, LogEntry, Metric, Observation, elapsed};
 use crate::policy::{Policy, ScalingMode};
 use crate::scaling::{Level, OperationState, Reporter};
-use crate::text::clean;
+
 use operations::mark_crashed;
 
 /// Clusters in the background are refreshed at this multiple of the normal interval.
@@ -195,7 +195,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
             Command::ReportConfiguration { ref problem, .. } => {
                 self.log(EventKind::ConfigurationProblem(problem.clone()));
             }
-            Command::Demo(_) => {}
+            Command::Show { .. } | Command::Demo(_) => {}
         }
     }
 
@@ -368,8 +368,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
             return;
         }
         self.samples_revision = Some(samples.revision());
-        let (cluster, droplets) = (samples.cluster_series(), samples.droplets().clone());
-        self.state.history = Arc::new(History { cluster, droplets, serving: samples.serving_counts().clone(), range });
+        self.state.history = Arc::new(History::new(samples, range));
     }
 
     fn handle_refresh_error(&mut self, error: &CloudError) {
@@ -377,12 +376,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         let now = cloud.clock().now();
         let retry = self.outage.fail(error, now, cloud.usage(), self.state.spec.timing.poll);
         self.retry_at = Some(Instant::now() + retry.delay);
-        self.state.connection = ConnectionState::Failing {
-            since: retry.since,
-            error: clean(&error.explain()).into_owned(),
-            kind: error.kind.clone(),
-            retry_at: now.checked_add(retry.delay).unwrap_or(now),
-        };
+        self.state.connection = ConnectionState::failing(error, &retry, now);
         if retry.is_new {
             self.log(EventKind::Disconnected(error.clone()));
         }

@@ -33,6 +33,13 @@ pub enum Command {
         /// The cluster.
         cluster: usize,
     },
+    /// Says what is on the screen while the account or one of its groups has the focus. Only this gets metrics.
+    Show {
+        /// The droplets.
+        droplets: Vec<DropletId>,
+        /// The groups, the selected one first.
+        groups: Vec<usize>,
+    },
     /// Sets how much history is kept.
     Range {
         /// The cluster.

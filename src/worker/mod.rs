@@ -5,6 +5,7 @@
 //! `changes` finds what is worth an [`Event`], `detail` fetches more about the droplet that is shown, and
 //! `upgrade` adopts clones of the first release.
 
+mod account;
 mod changes;
 mod cluster_task;
 mod command;
@@ -20,6 +21,8 @@ mod start;
 mod state;
 mod upgrade;
 
+#[doc(hidden)]
+pub use account::{AccountSetup, AccountState};
 pub use command::{Command, DemoCommand};
 pub use controller::{Controller, Evaluation};
 pub use event::{Event, EventKind};

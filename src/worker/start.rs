@@ -1,7 +1,7 @@
 //! Starts the worker: one task per cluster, which restarts after a crash, and one that forwards commands to them.
 
 use std::any::Any;
-use std::collections::BTreeMap;
+
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,8 +10,9 @@ use futures::FutureExt;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
+use super::account::AccountTask;
 use super::cluster_task::{ClusterTask, Inbox};
-use super::{AppState, ClusterState, Command, ConnectionState, DemoCommand, EventKind, History, event};
+use super::{AccountSetup, AccountState, AppState, ClusterState, Command, DemoCommand, EventKind, event};
 use crate::cloud::Cloud;
 use crate::cluster::ClusterSpec;
 use crate::journal::JournalWriter;
@@ -28,6 +29,8 @@ const RESTART_DELAY: Duration = Duration::from_secs(10);
 pub struct Setup {
     /// The clusters, in the order of the configuration.
     pub clusters: Vec<ClusterSetup>,
+    /// Lets the whole account be watched, too.
+    pub account: Option<AccountSetup>,
     /// The cluster that is shown first, if any.
     pub focus: Option<usize>,
     /// Changes nothing.
@@ -52,7 +55,18 @@ impl Setup {
     pub fn new(clusters: Vec<ClusterSetup>, nonces: Nonces) -> Self {
         let range = Duration::from_secs(3600);
         let (read_only, dry_run, is_demo) = (false, false, false);
-        Self { clusters, focus: Some(0), read_only, dry_run, is_demo, demo: None, nonces, journal_writer: None, range }
+        Self {
+            clusters,
+            account: None,
+            focus: Some(0),
+            read_only,
+            dry_run,
+            is_demo,
+            demo: None,
+            nonces,
+            journal_writer: None,
+            range,
+        }
     }
 }
 
@@ -129,6 +143,7 @@ pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
             .iter()
             .map(|cluster| initial_state(&*cloud, &setup, cluster, refusal.as_ref()))
             .collect(),
+        account: setup.account.as_ref().map(|account| Arc::new(AccountState::new(account, setup.range))),
         usage: cloud.usage(),
         clock_offset: cloud.clock().offset(),
         read_only: setup.read_only,
@@ -136,6 +151,11 @@ pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
         demo: setup.is_demo,
         generation: 0,
     }));
+    let account = setup.account.map(|account| {
+        let (sender, commands) = mpsc::unbounded_channel();
+        tokio::spawn(AccountTask::new(Arc::clone(&cloud), publisher.clone(), account, setup.focus).run(commands));
+        sender
+    });
     let Setup { nonces, journal_writer, .. } = setup;
     let shared = Shared { cloud, state: publisher, nonces, journal_writer, refusal, stopped: stopped.clone() };
     let shared = Arc::new(shared);
@@ -154,29 +174,13 @@ pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
         sender
     };
     let tasks = (0..setup.clusters.len()).map(start_task).collect();
-    tokio::spawn(forward(received, tasks, setup.demo, stopped));
+    tokio::spawn(forward(received, tasks, account, setup.demo, stopped));
     Handle { state, commands, stop }
 }
 
 fn initial_state(cloud: &impl Cloud, setup: &Setup, cluster: &ClusterSetup, refusal: Option<&Refusal>) -> ClusterState {
-    let mut state = ClusterState {
-        spec: Arc::clone(&cluster.spec),
-        policy: Arc::clone(&cluster.policy),
-        auto: cluster.auto && refusal.is_none(),
-        connection: ConnectionState::Starting,
-        observation: None,
-        history: Arc::new(History { range: setup.range, ..History::default() }),
-        decision: None,
-        operation: None,
-        queued: None,
-        operation_counts: BTreeMap::new(),
-        events: Arc::default(),
-        log: Arc::default(),
-        bill: None,
-        findings: Arc::default(),
-        detail: None,
-        next_refresh: None,
-    };
+    let state = ClusterState::new(Arc::clone(&cluster.spec), Arc::clone(&cluster.policy), setup.range);
+    let mut state = ClusterState { auto: cluster.auto && refusal.is_none(), ..state };
     if let Some(refusal) = refusal.filter(|_| cluster.auto) {
         event::record(&mut state, cloud.clock().now(), EventKind::AutoscalingRefused(refusal.clone()));
     }
@@ -220,6 +224,7 @@ fn message(panic: &(dyn Any + Send)) -> &str {
 async fn forward(
     mut commands: mpsc::Receiver<Command>,
     tasks: Vec<mpsc::UnboundedSender<Command>>,
+    account: Option<mpsc::UnboundedSender<Command>>,
     demo: Option<mpsc::Sender<DemoCommand>>,
     mut stopped: watch::Receiver<bool>,
 ) {
@@ -230,6 +235,9 @@ async fn forward(
             Some(command) = commands.recv() => command,
             else => return,
         };
+        if let Some(account) = &account {
+            let _ = account.send(command.clone());
+        }
         let receivers = match command {
             Command::Demo(command) => {
                 if demo.as_ref().is_none_or(|demo| demo.try_send(command).is_err()) {
@@ -237,7 +245,8 @@ async fn forward(
                 }
                 continue;
             }
-            Command::Focus { cluster } if cluster < tasks.len() => &tasks[..],
+            Command::Show { .. } => continue,
+            Command::Focus { cluster } if cluster < tasks.len() || account.is_some() => &tasks[..],
             Command::Refresh { cluster }
             | Command::Auto { cluster, .. }
             | Command::Run { cluster, .. }

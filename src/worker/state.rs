@@ -7,17 +7,23 @@ use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::Event;
-use crate::cloud::{CloudErrorKind, DropletAction, Usage};
-use crate::cluster::{Bill, ClusterSpec, DropletId, LabelledSeries, LogEntry, Metric, Observation, Series, Unit};
+use super::{AccountState, Event, Retry};
+use crate::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
+use crate::cluster::{
+    Bill, ClusterSpec, DropletId, Group, LabelledSeries, LogEntry, Metric, Observation, Series, Unit,
+};
+use crate::observe::Samples;
 use crate::policy::{Decision, Policy, Refusal};
 use crate::scaling::{Change, Finding, Operation, OperationState, Plan, PlanOptions};
+use crate::text::clean;
 
 /// Everything that a screen shows.
 #[derive(Debug, Clone)]
 pub struct AppState {
-    /// The configured clusters, in the order of the configuration. Never empty.
+    /// The configured clusters, in the order of the configuration. Only empty if there is an account.
     pub clusters: Vec<ClusterState>,
+    /// The whole account, if it can be watched.
+    pub account: Option<Arc<AccountState>>,
     /// The API requests of this process.
     pub usage: Usage,
     /// How far the server's clock is ahead of the local one, once that is known.
@@ -33,6 +39,18 @@ pub struct AppState {
 }
 
 impl AppState {
+    /// Returns a cluster by its index. The account and its groups follow the configured ones.
+    pub(crate) fn cluster(&self, index: usize) -> &ClusterState {
+        let watched =
+            self.account.as_ref().and_then(|account| account.watched.get(index.checked_sub(self.clusters.len())?));
+        watched.unwrap_or_else(|| &self.clusters[index])
+    }
+
+    /// Returns the index of the whole account.
+    pub(crate) fn account_index(&self) -> Option<usize> {
+        self.account.as_ref().map(|_| self.clusters.len())
+    }
+
     /// Returns the reason why nothing may be changed, if there is one.
     #[must_use]
     pub fn refusal(&self) -> Option<Refusal> {
@@ -51,6 +69,8 @@ impl AppState {
 pub struct ClusterState {
     /// Its configuration.
     pub spec: Arc<ClusterSpec>,
+    /// Its group if it is only watched. Then its configuration has only a name, and nothing can be planned or run.
+    pub group: Option<Arc<Group>>,
     /// The scaling policy with the limits that apply now.
     pub policy: Arc<Policy>,
     /// Whether autoscaling is on.
@@ -84,6 +104,29 @@ pub struct ClusterState {
 }
 
 impl ClusterState {
+    /// A cluster that has not been read yet.
+    pub(super) fn new(spec: Arc<ClusterSpec>, policy: Arc<Policy>, range: Duration) -> Self {
+        Self {
+            spec,
+            group: None,
+            policy,
+            auto: false,
+            connection: ConnectionState::Starting,
+            observation: None,
+            history: Arc::new(History { range, ..History::default() }),
+            decision: None,
+            operation: None,
+            queued: None,
+            operation_counts: BTreeMap::new(),
+            events: Arc::default(),
+            log: Arc::default(),
+            bill: None,
+            findings: Arc::default(),
+            detail: None,
+            next_refresh: None,
+        }
+    }
+
     /// Returns the operation of this process that is running.
     #[must_use]
     pub fn running(&self) -> Option<&OperationState> {
@@ -95,7 +138,12 @@ impl ClusterState {
     pub fn plan(&self, change: &Change) -> Option<Result<Plan, Refusal>> {
         let own = self.operation.as_ref().map(|operation| &operation.nonce);
         let options = PlanOptions { own, force: true };
-        Some(change.plan(self.observation.as_ref()?, &self.spec, &self.policy, options))
+        Some(change.plan(
+            self.observation.as_ref().filter(|_| self.group.is_none())?,
+            &self.spec,
+            &self.policy,
+            options,
+        ))
     }
 
     /// Returns true while an operation of this process is running.
@@ -125,6 +173,18 @@ pub enum ConnectionState {
     },
 }
 
+impl ConnectionState {
+    pub(super) fn failing(error: &CloudError, retry: &Retry, now: Timestamp) -> Self {
+        let retry_at = now.checked_add(retry.delay).unwrap_or(now);
+        Self::Failing {
+            since: retry.since,
+            error: clean(&error.explain()).into_owned(),
+            kind: error.kind.clone(),
+            retry_at,
+        }
+    }
+}
+
 /// The history of a cluster's metrics.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct History {
@@ -136,6 +196,17 @@ pub struct History {
     pub serving: Series,
     /// The period that it covers.
     pub range: Duration,
+}
+
+impl History {
+    pub(super) fn new(samples: &Samples, range: Duration) -> Self {
+        Self {
+            cluster: samples.cluster_series(),
+            droplets: samples.droplets().clone(),
+            serving: samples.serving_counts().clone(),
+            range,
+        }
+    }
 }
 
 /// More about one droplet.

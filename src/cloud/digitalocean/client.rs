@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::fmt;
 
+use futures::future;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -14,8 +15,8 @@ use crate::cloud::{
     ServerClock, SshKey, TagSummary, Usage, Window,
 };
 use crate::cluster::{
-    Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId,
-    LoadBalancerSeries, Size,
+    Droplet, DropletId, DropletSeries, Firewall, Health, Image, InvoiceItem, LabelledSeries, LoadBalancer,
+    LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
 };
 
 /// The API's maximum.
@@ -277,14 +278,23 @@ impl Cloud for Client {
     }
 
     async fn pool_members(&self) -> Result<Vec<DropletId>> {
+        Ok(self.pools().await?.into_iter().flat_map(|pool| pool.members.into_keys()).collect())
+    }
+
+    async fn pools(&self) -> Result<Vec<Pool>> {
         let request = ApiRequest::get(&["droplets", "autoscale"], "droplet:read");
-        let mut members = Vec::new();
-        for pool in self.documents(&request, "autoscale_pools", PER_PAGE).await? {
-            let segments = ["droplets", "autoscale", pool["id"].as_str().unwrap_or_default(), "members"];
-            let request = ApiRequest::get(&segments, "droplet:read");
-            members.extend(self.list::<wire::PoolMember, DropletId>(request, "droplets", PER_PAGE).await?);
-        }
-        Ok(members)
+        let pools: Vec<Pool> = self.list::<wire::Pool, _>(request, "autoscale_pools", PER_PAGE).await?;
+        let with_members = pools.into_iter().map(|pool| async move {
+            let request = ApiRequest::get(&["droplets", "autoscale", &pool.id, "members"], "droplet:read");
+            let members = self.list::<wire::PoolMember, (DropletId, Health)>(request, "droplets", PER_PAGE).await?;
+            Ok(Pool { members: members.into_iter().collect(), ..pool })
+        });
+        future::try_join_all(with_members).await
+    }
+
+    async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {
+        let request = ApiRequest::get(&["droplets", "autoscale", pool, "history"], "droplet:read");
+        self.list::<wire::PoolEvent, _>(request, "history", PER_PAGE).await
     }
 
     async fn firewalls(&self) -> Result<Vec<Firewall>> {

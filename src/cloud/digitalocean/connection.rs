@@ -95,6 +95,14 @@ impl Connection {
     }
 
     async fn send(&self, request: &ApiRequest) -> Result<Response> {
+        if self.options.only_reads && request.method != reqwest::Method::GET {
+            return Err(failure::error(
+                request,
+                CloudErrorKind::Rejected,
+                None,
+                "not sent, because the account is only watched",
+            ));
+        }
         let segments: Vec<&str> = std::iter::once("v2").chain(request.segments.iter().map(String::as_str)).collect();
         let url = self.options.api_url.join(&segments).ok_or_else(|| {
             failure::error(request, CloudErrorKind::Rejected, None, "this name or ID cannot be part of a URL")

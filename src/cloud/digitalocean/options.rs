@@ -31,6 +31,8 @@ pub struct ClientOptions {
     pub retry: RetryPolicy,
     /// The requests allowed per minute, which the API does not report.
     pub minute_limit: u32,
+    /// Whether every request but GET is refused without being sent.
+    pub only_reads: bool,
 }
 
 impl ClientOptions {
@@ -46,6 +48,7 @@ impl ClientOptions {
             create_timeout: Duration::from_secs(60),
             retry: RetryPolicy::default(),
             minute_limit: Usage::default().minute_limit,
+            only_reads: false,
         }
     }
 }

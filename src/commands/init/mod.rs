@@ -4,6 +4,7 @@
 mod file;
 mod questions;
 mod text;
+mod undo;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -28,6 +29,7 @@ use crate::scaling::{Finding, FindingKind, findings};
 use crate::setup::{Builder, Cluster, Configured, Inventory, Proposal, ProposalError, SetupError, SetupStep, Wanted};
 use file::NewFile;
 use questions::Choices;
+pub use undo::undo;
 
 /// A metrics agent that works has sent something within this time.
 const METRICS_WINDOW: Duration = Duration::from_secs(900);

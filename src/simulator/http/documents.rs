@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::cloud::ActionStatus;
-use crate::cluster::Firewall;
+use crate::cluster::{Firewall, Metric, Pool, PoolEvent};
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::NETMASK;
 use crate::simulator::size::SIZES;
@@ -110,9 +110,11 @@ pub fn action(action: &Action, world: &World) -> Value {
 }
 
 pub fn firewall(firewall: &Firewall) -> Value {
+    let rule = |tag| json!({ "protocol": "tcp", "ports": "5432", "sources": { "tags": [tag] } });
+    let rules: Vec<Value> = firewall.rule_tags.iter().map(rule).collect();
     json!({
         "id": firewall.id, "name": firewall.name, "status": "succeeded", "created_at": "2026-01-01T00:00:00Z",
-        "inbound_rules": [], "outbound_rules": [], "pending_changes": [],
+        "inbound_rules": rules, "outbound_rules": [], "pending_changes": [],
         "droplet_ids": firewall.droplets, "tags": firewall.tags,
     })
 }
@@ -127,14 +129,23 @@ pub fn charge(charge: &Charge) -> Value {
     })
 }
 
-pub fn pool(members: usize) -> Value {
+pub fn pool(pool: &Pool) -> Value {
+    let (min, max) = pool.limits.unwrap_or_default();
+    let target = pool.targets.get(&Metric::Cpu).map(|percent| percent / 100.0);
     json!({
-        "id": "0d3db13e-a604-4944-9827-7ec2642d32ac", "name": "pool", "status": "active",
-        "config": { "min_instances": 1, "max_instances": 5, "target_cpu_utilization": 0.5, "cooldown_minutes": 10 },
+        "id": pool.id, "name": pool.name, "status": "active",
+        "config": { "min_instances": min, "max_instances": max, "target_cpu_utilization": target, "cooldown_minutes": 10 },
         "droplet_template": {
             "size": SIZES[0].slug, "region": "nyc3", "image": "ubuntu-24-04-x64", "ssh_keys": ["289794"], "tags": [POOL_TAG],
         },
-        "created_at": "2026-01-01T00:00:00Z", "updated_at": "2026-01-01T00:00:00Z", "active_resources_count": members,
+        "created_at": "2026-01-01T00:00:00Z", "updated_at": "2026-01-01T00:00:00Z", "active_resources_count": pool.members.len(),
+    })
+}
+
+pub fn pool_event(event: &PoolEvent) -> Value {
+    json!({
+        "history_event_id": format!("01936530-4471-7b86-9634-{:012x}", event.at.as_second()), "reason": "SCALE_UP", "status": "success",
+        "current_instance_count": event.from, "desired_instance_count": event.to, "created_at": event.at, "updated_at": event.at,
     })
 }
 

@@ -30,9 +30,9 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
         }
         ("GET", ["droplets"]) => list_droplets(world, request),
         ("POST", ["droplets"]) => create_droplet(world, request),
-        ("GET", ["droplets", "autoscale"]) => {
-            let members = world.pool_members().len();
-            request.page("autoscale_pools", &vec![members; members.min(1)], |members| documents::pool(*members))
+        ("GET", ["droplets", "autoscale"]) => request.page("autoscale_pools", &world.pools(), documents::pool),
+        ("GET", ["droplets", "autoscale", _, "history"]) => {
+            request.page("history", &world.pool_history(), documents::pool_event)
         }
         ("GET", ["droplets", "autoscale", _, "members"]) => {
             request.page("droplets", &world.pool_members(), |id| documents::pool_member(*id))

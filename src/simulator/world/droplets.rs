@@ -1,11 +1,15 @@
 //! Droplets, their images and their actions.
 
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+
 use std::time::Duration;
 
 use super::invoice::FormerDroplet;
 use super::{Action, Flaw, POOL_TAG, World, ms};
 use crate::cloud::{ActionStatus, NewDroplet};
-use crate::cluster::{DropletId, Firewall, MAX_NEW_DROPLETS};
+use crate::cluster::{DropletId, Firewall, Health, MAX_NEW_DROPLETS, Metric, Pool, PoolEvent};
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::{Blueprint, DEFAULT_PROJECT, Droplet, State};
 use crate::simulator::machine::Machine;
@@ -147,6 +151,7 @@ impl World {
             name: config.name.clone(),
             droplets: base.filter(|_| config.tag.is_none()).map(|base| DropletId(base.id)).into_iter().collect(),
             tags: config.tag.iter().cloned().collect(),
+            rule_tags: config.source_tag.iter().cloned().collect(),
         };
         self.scenario.firewall.iter().map(firewall).collect()
     }
@@ -155,6 +160,25 @@ impl World {
     #[must_use]
     pub fn pool_members(&self) -> Vec<u64> {
         self.droplets().filter(|droplet| droplet.tags.contains(POOL_TAG)).map(|droplet| droplet.id).collect()
+    }
+
+    /// Returns the Autoscale Pool, if it has droplets.
+    pub(crate) fn pools(&self) -> Vec<Pool> {
+        let members: BTreeMap<_, _> =
+            self.pool_members().into_iter().map(|id| (DropletId(id), Health::Healthy)).collect();
+        let (id, name) = ("0d3db13e-a604-4944-9827-7ec2642d32ac".to_owned(), "pool".to_owned());
+        let pool =
+            Pool { id, name, limits: Some((1, members.len().max(5))), targets: [(Metric::Cpu, 50.0)].into(), members };
+        Vec::from_iter((!pool.members.is_empty()).then_some(pool))
+    }
+
+    /// Returns how the pool grew to its size, one droplet every 20 minutes before the start.
+    pub(crate) fn pool_history(&self) -> Vec<PoolEvent> {
+        let event = |(back, to): (i64, usize)| {
+            let at = Timestamp::from_second(self.scenario_start_ms / 1000 - back * 1200).ok()?;
+            Some(PoolEvent { at, from: to - 1, to, has_failed: false })
+        };
+        (1..).zip((2..=self.pool_members().len()).rev()).filter_map(event).collect()
     }
 
     /// Deletes a droplet.

@@ -26,6 +26,11 @@ const REACTIONS_BEFORE_REMOVAL: i64 = 4;
 /// The number of points in time at which the mean workload is sampled.
 const WORKLOAD_SAMPLES: u32 = 64;
 
+/// Other droplets have no agent, or work of their own.
+fn is_in_cluster(droplet: &Droplet) -> bool {
+    droplet.monitoring && droplet.machine.own_vcpus.is_none()
+}
+
 impl World {
     /// Returns a metric of a droplet between two times in seconds since 1970.
     #[must_use]
@@ -104,12 +109,12 @@ impl World {
         let mut at = first - FINE_STEPPED_S;
         let mut samples = Vec::with_capacity(times.len());
         for time in times {
-            self.advance_machine(&mut machine, droplet.monitoring, at, time);
+            self.advance_machine(&mut machine, is_in_cluster(droplet), at, time);
             samples.push((time, (machine.snapshot(), droplet.agent_reports)));
             at = time;
         }
         // Offsets the CPU counters to join up with the recorded samples.
-        self.advance_machine(&mut machine, droplet.monitoring, at, self.simulation_start_s());
+        self.advance_machine(&mut machine, is_in_cluster(droplet), at, self.simulation_start_s());
         let (calculated, recorded) =
             (machine.snapshot().cpu_s, self.machine_at_simulation_start(droplet).snapshot().cpu_s);
         for (_, (snapshot, _)) in &mut samples {
@@ -125,7 +130,7 @@ impl World {
         let newest = self.balancers.iter().rfind(|balancer| balancer.created_at_ms <= self.simulation_start_ms);
         let is_cluster_balancer = newest.is_some_and(|balancer| balancer.id == id);
         let Some(first) = times.first().filter(|_| is_cluster_balancer) else { return Vec::new() };
-        let members = self.droplets.values().filter(|droplet| droplet.monitoring && self.existed_at_start(droplet));
+        let members = self.droplets.values().filter(|droplet| is_in_cluster(droplet) && self.existed_at_start(droplet));
         let mut machines: Vec<(u64, Machine)> =
             members.map(|droplet| (droplet.id, self.steady_state_machine(droplet))).collect();
         let mut at = first - FINE_STEPPED_S;
@@ -168,7 +173,7 @@ impl World {
         let mut machine = self.steady_state_machine(droplet);
         let time = self.scenario.metrics.load_smoothing.saturating_mul(CONVERGENCE_TIME_CONSTANTS).min(ONE_DAY);
         let start = self.simulation_start_s();
-        self.advance_in_fine_steps(&mut machine, droplet.monitoring, start - ms(time) / 1000, start);
+        self.advance_in_fine_steps(&mut machine, is_in_cluster(droplet), start - ms(time) / 1000, start);
         machine
     }
 
@@ -176,8 +181,7 @@ impl World {
     fn steady_state_machine(&self, droplet: &Droplet) -> Machine {
         let mut machine = droplet.machine.clone();
         machine.reboot();
-        // Only the droplets of the cluster have an agent.
-        let requests_per_second = if droplet.monitoring { self.past_requests_per_droplet } else { 0.0 };
+        let requests_per_second = if is_in_cluster(droplet) { self.past_requests_per_droplet } else { 0.0 };
         machine.advance(self.uptime().as_secs_f64(), requests_per_second);
         machine
     }

@@ -9,7 +9,7 @@ use crate::cluster::ownership_tag;
 use crate::simulator::balancer::{Balancer, Traffic};
 use crate::simulator::droplet::{Blueprint, State};
 use crate::simulator::limits::Limits;
-use crate::simulator::scenario::SnapshotConfig;
+use crate::simulator::scenario::{DropletsConfig, SnapshotConfig};
 use crate::simulator::telemetry::Telemetry;
 use crate::simulator::workload::Workload;
 use crate::simulator::{Scenario, ScenarioError, size};
@@ -60,6 +60,7 @@ impl World {
         world.past_requests_per_droplet = world.mean_past_requests_per_droplet();
         world.add_other_resources();
         world.add_cluster();
+        scenario.droplets.iter().for_each(|config| world.add_neighbours(config));
         for version in &scenario.versions {
             let add = if version.built_elsewhere { Self::add_built_image } else { Self::add_snapshot };
             add(&mut world, &version.name, version.flaw);
@@ -92,6 +93,31 @@ impl World {
             self.add_balancer(&format!("other-lb-{n:03}"), None);
         }
         self.tags.extend((1..=others.tags).map(|n| (format!("other-tag-{n:03}"), self.now_ms)));
+    }
+
+    fn add_neighbours(&mut self, config: &DropletsConfig) {
+        let size = size::by_slug(&config.size).unwrap_or(size::SIZES[0]);
+        for n in 1..=config.count {
+            let id = self.add_running_droplet(Blueprint {
+                name: if config.count == 1 { config.name.clone() } else { format!("{}-{n}", config.name) },
+                size,
+                region: self.scenario.region.clone(),
+                vpc: DEFAULT_VPC.to_owned(),
+                image: PUBLIC_IMAGE,
+                tags: config.tags.iter().cloned().collect(),
+                monitoring: config.agent,
+                is_private: false,
+                has_ipv6: false,
+            });
+            let Some(droplet) = self.droplets.get_mut(&id) else { continue };
+            droplet.machine.own_vcpus = Some(config.cpu * f64::from(size.vcpus));
+            if n == config.count {
+                droplet.machine.fill_disk(config.disk);
+            }
+            if config.off {
+                (droplet.state, droplet.ready_at_ms) = (State::Off, None);
+            }
+        }
     }
 
     fn add_cluster(&mut self) {

@@ -40,7 +40,12 @@ impl App {
                 vec![Command::Refresh { cluster }.into(), Effect::Show(Box::new(SnapshotList::new(&context)))]
             }
             KeyAction::Back if !page.filter.is_empty() => vec![Effect::SetFilter(String::new())],
+            KeyAction::Back if self.pages.len() == 1 && context.cluster.group.is_some() => self.toggle_account(),
             KeyAction::Back => vec![Effect::Close],
+            KeyAction::Account => self.toggle_account(),
+            KeyAction::Page("clusters") | KeyAction::NextCluster | KeyAction::PreviousCluster if count == 0 => {
+                vec![Effect::Toast(Level::Info, "No cluster is configured".to_owned())]
+            }
             KeyAction::Page(name) if name == page.name => vec![Effect::Close],
             KeyAction::Page(name) => {
                 self.open_page(name);
@@ -66,8 +71,8 @@ impl App {
             }
             KeyAction::ShorterRange => next_range(context.settings.range, false),
             KeyAction::LongerRange => next_range(context.settings.range, true),
-            KeyAction::NextCluster => vec![Effect::SelectCluster((cluster + 1) % count)],
-            KeyAction::PreviousCluster => vec![Effect::SelectCluster((cluster + count - 1) % count)],
+            KeyAction::NextCluster => vec![Effect::SelectCluster((cluster + 1).min(count) % count)],
+            KeyAction::PreviousCluster => vec![Effect::SelectCluster((cluster.min(count) + count - 1) % count)],
             KeyAction::Cluster(index) if index < count => vec![Effect::SelectCluster(index)],
             KeyAction::Palette => vec![Effect::Show(Box::new(palette(&context)))],
             KeyAction::Help => vec![Effect::Show(Box::<Help>::default())],

@@ -41,9 +41,9 @@ impl App {
         vec![Effect::Toast(Level::Info, text.to_owned())]
     }
 
-    /// Forgets the samples. Only the setting allows logins to a cluster whose live page was not opened.
+    /// Forgets the samples. Only the setting allows logins before the live page is opened, and only to configured clusters.
     pub(super) fn reset_live(&mut self) {
-        self.shared.live = self.shared.options.is_live.then(Live::default);
+        self.shared.live = (self.shared.options.is_live && self.context().cluster.group.is_none()).then(Live::default);
         self.request_live();
     }
 
@@ -54,7 +54,7 @@ impl App {
 
     pub(super) fn change_live(&mut self, change: impl FnOnce(&mut Live, &ClusterState)) {
         if let Some(live) = &mut self.shared.live {
-            change(live, &self.shared.state.clusters[self.shared.settings.cluster]);
+            change(live, self.shared.state.cluster(self.shared.settings.cluster));
         }
     }
 

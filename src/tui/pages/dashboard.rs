@@ -53,7 +53,6 @@ const ABOVE_PANELS: u16 = 20;
 const BELOW_PANELS: u16 = 10;
 
 /// The dashboard.
-#[derive(Default)]
 pub struct Dashboard {
     droplets: DropletsPage,
 }
@@ -118,9 +117,17 @@ fn panel_grid(area: Rect, context: &Context, count: usize) -> Option<PanelGrid> 
     has_panels.then(|| PanelGrid::new(count, area.width, area.height - ABOVE_PANELS - BELOW_PANELS))?
 }
 
+impl Dashboard {
+    #[must_use]
+    pub fn new(selected: Option<DropletId>) -> Self {
+        Self { droplets: DropletsPage::new(selected) }
+    }
+}
+
 impl View for Dashboard {
     fn hints(&self, context: &Context) -> Vec<Hint> {
-        let back = (!context.filter.is_empty()).then(|| back_hint(context));
+        let is_watched = context.cluster.group.is_some();
+        let back = (is_watched || !context.filter.is_empty()).then(|| back_hint(context));
         let auto = if context.cluster.auto { "stop auto" } else { "start auto" };
         let hints = [
             (KeyAction::Operate("up"), "scale up"),
@@ -130,12 +137,17 @@ impl View for Dashboard {
             (KeyAction::Page("why"), "why"),
             (KeyAction::Page("events"), "events"),
             (KeyAction::Logs, "logs"),
+            (KeyAction::Account, "account"),
             (KeyAction::Page("droplets"), "droplets"),
             (KeyAction::Page("chart"), "chart"),
             (KeyAction::ShorterRange, ""),
             (KeyAction::LongerRange, "time range"),
         ];
-        back.into_iter().chain(hints).collect()
+        let is_useful = |(action, _): &Hint| match action {
+            KeyAction::Account => !is_watched && context.state.account.is_some(),
+            action => !is_watched || !action.needs_configuration(),
+        };
+        back.into_iter().chain(hints.into_iter().filter(is_useful)).collect()
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
@@ -220,7 +232,10 @@ fn draw_charts(frame: &mut Frame, area: Rect, context: &Context) {
     let metrics = charted_metrics(context);
     let rows = if area.height >= 2 * TALL_CHART { 2 } else { 1 };
     let columns = usize::from(area.width / MIN_CHART_WIDTH).clamp(1, 3);
-    let mut all = std::iter::once(None).chain(metrics.into_iter().map(Some)).take(columns * rows);
+    // Only load balancers and pools know how many droplets they had.
+    let has_count =
+        context.cluster.group.as_ref().is_none_or(|group| group.balancer.is_some() || group.pool().is_some());
+    let mut all = has_count.then_some(None).into_iter().chain(metrics.into_iter().map(Some)).take(columns * rows);
     let charts = Charts::new(context);
     let fullest = context.cluster.observation.as_ref().and_then(|seen| Some(seen.fullest_disk()?.0));
     for row in Layout::vertical(vec![Constraint::Fill(1); rows]).spacing(1).split(area).iter() {

@@ -82,6 +82,7 @@ fn properties(context: &Context, member: &Member) -> Vec<Line<'static>> {
     let droplet = &member.droplet;
     let size = &droplet.size;
     let role = match member.role {
+        _ if context.cluster.group.is_some() => "only watched",
         Role::Base => "base droplet, never removed",
         Role::Clone if droplet.is_protected(&context.cluster.spec) => "protected clone, never removed",
         Role::Clone => "clone",

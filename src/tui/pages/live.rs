@@ -11,7 +11,7 @@ use crate::live::Gauge;
 use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::live::{draw_chart, move_in_time, notices, time_hints, zoom};
-use crate::tui::widgets::{DropletTable, PanelGrid, draw_program_totals};
+use crate::tui::widgets::{ColumnSet, DropletTable, PanelGrid, draw_program_totals};
 
 /// From this width on, the programs are beside the rows.
 const WIDE: u16 = 170;
@@ -79,7 +79,7 @@ impl View for LivePage {
         let [top, rest] =
             Layout::vertical([top, Constraint::Fill(1)]).spacing(u16::from(area.height >= 20)).areas(area);
         draw_top(frame, top, context);
-        let table = DropletTable::new(context).with_live_columns();
+        let table = DropletTable::new(context).with_columns(ColumnSet::Live);
         let least_programs = if rest.height < 12 { 0 } else { (rest.height / 4).max(5) };
         // Only the rows have a heading that names the filter.
         let grid = PanelGrid::new(table.count(), rest.width, rest.height - least_programs)

@@ -1,5 +1,6 @@
 //! The pages, one file each. A new page needs its file with a line here, a line in [`open`], and a key binding.
 
+mod account;
 mod chart;
 mod clusters;
 mod dashboard;
@@ -11,6 +12,7 @@ mod logs;
 mod release;
 mod why;
 
+pub use account::AccountPage;
 pub use dashboard::Dashboard;
 pub use droplet::DropletPage;
 pub use logs::LogsPage;

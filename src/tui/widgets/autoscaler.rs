@@ -7,7 +7,7 @@ use ratatui::text::{Line, Span};
 use unicode_width::UnicodeWidthStr;
 
 use super::progress::RunningOperation;
-use super::wrap;
+use super::{account, wrap};
 use crate::cluster::{Metric, elapsed, format_duration, plural};
 use crate::policy::{Decision, Need, Policy, Reason, ScalingAction};
 use crate::release::{NextStep, ReleaseProgress};
@@ -101,14 +101,16 @@ impl Autoscaler {
             return operation(running);
         }
         if let ConnectionState::Failing { error, retry_at, .. } = &cluster.connection {
-            let retry = format!(
-                "Nothing is scaled until it works again. Next attempt at {}",
-                clock(*retry_at, &context.options.zone)
-            );
+            let effect = if cluster.group.is_some() { "" } else { "Nothing is scaled until it works again. " };
+            let retry = format!("{effect}Next attempt at {}", clock(*retry_at, &context.options.zone));
             return summary("No connection", theme.error, error.clone(), vec![Line::styled(retry, theme.label)]);
         }
         if let Some(running) = &running {
             return operation(running);
+        }
+        if let Some(group) = cluster.group.as_ref().filter(|_| cluster.observation.is_some()) {
+            let lines = account::notes(context).into_iter().chain(account::savings_line(context, group)).collect();
+            return summary("Watching", theme.label, group.describe(), lines);
         }
         let Some(decision) = cluster.decision.as_deref() else {
             return summary("Connecting", theme.label, String::new(), vec!["Reading the cluster …".into()]);

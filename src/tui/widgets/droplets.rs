@@ -4,6 +4,8 @@ mod columns;
 mod order;
 mod panels;
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -18,12 +20,14 @@ use super::{Period, RowSelection, Value, end_with, panel, scrollbar, value};
 use crate::cluster::{Busy, Member, Metric, Oddity, Outliers, Role, Scope, dollars, elapsed};
 use crate::column::Column;
 use crate::live::{Anomaly, Gauge, ProgramUsage};
+use crate::scaling::FindingKind;
 use crate::ssh::check_running;
 use crate::tui::export::Records;
 use crate::tui::format::{UNKNOWN, age, fit, fit_name};
 use crate::tui::status::{Status, stale_for};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
+pub use columns::ColumnSet;
 use columns::{SPACING, value_width};
 pub use panels::PanelGrid;
 
@@ -35,7 +39,7 @@ pub struct DropletTable<'a> {
     context: &'a Context<'a>,
     members: Vec<&'a Member>,
     outliers: Outliers,
-    is_live_page: bool,
+    column_set: ColumnSet,
 }
 
 impl<'a> DropletTable<'a> {
@@ -58,13 +62,28 @@ impl<'a> DropletTable<'a> {
         if let Some(column) = column {
             members = order::sort(members, column, context, &outliers);
         }
-        Self { context, members, outliers, is_live_page: false }
+        Self { context, members, outliers, column_set: ColumnSet::Chosen }
     }
 
-    /// Uses the columns of the live page instead of the chosen ones.
+    /// Uses the columns of a page instead of the chosen ones.
     #[must_use]
-    pub fn with_live_columns(self) -> Self {
-        Self { is_live_page: true, ..self }
+    pub fn with_columns(self, column_set: ColumnSet) -> Self {
+        Self { column_set, ..self }
+    }
+
+    /// Lists a whole account. Its droplets are not alike, so none is an outlier.
+    #[must_use]
+    pub fn of_account(context: &'a Context<'a>) -> Self {
+        let outliers = Outliers::new(&[], context.now, Duration::ZERO);
+        let members =
+            order::sort(order::listed(context), context.settings.sort.unwrap_or(Column::Note), context, &outliers);
+        Self { context, members, outliers, column_set: ColumnSet::Account }
+    }
+
+    /// Returns the droplets in their order.
+    #[must_use]
+    pub fn members(&self) -> &[&'a Member] {
+        &self.members
     }
 
     /// Returns the number of droplets.
@@ -94,37 +113,42 @@ impl<'a> DropletTable<'a> {
         let [heading, header, body] =
             Layout::vertical([heading, Constraint::Length(1), Constraint::Fill(1)]).areas(area);
         frame.render_widget(panel(theme, self.title()).title(self.counts().right_aligned()), heading);
-        let columns = self.columns(area.width);
         let visible = selection.visible_rows(&self.ids(), body.height.into());
         let shown = &self.members[visible.clone()];
-        let widths: Vec<Constraint> = columns.iter().map(|(_, width)| Constraint::Length(*width)).collect();
-        let layout = Layout::horizontal(widths).spacing(SPACING);
-        frame.buffer_mut().set_style(header, theme.label);
-        for (&(column, width), &title) in columns.iter().zip(layout.split(header).iter()) {
-            frame.render_widget(self.column_title(column, width), title);
-            self.context.target(title, Target::Column(column));
-            self.draw_column(frame, Rect { x: title.x, width: title.width, ..body }, shown, column);
-        }
-        for (row, member) in body.rows().zip(shown) {
-            self.context.target(row, Target::Row(member.droplet.id.0));
-            if selection.id() == Some(member.droplet.id.0) {
-                frame.buffer_mut().set_style(Rect { width: columns[0].1, ..row }, theme.selected);
-            }
-        }
+        self.draw_rows(frame, header, &body.rows().zip(shown.iter().copied()).collect::<Vec<_>>(), selection.id());
         if shown.is_empty() {
             frame.render_widget(Line::styled(self.explain_emptiness(), theme.label).centered(), body);
         }
         scrollbar(frame, theme, body, visible.start, visible.len(), self.members.len());
     }
 
-    fn draw_column(&self, frame: &mut Frame, area: Rect, members: &[&Member], column: Column) {
-        for (row, member) in area.rows().zip(members) {
-            frame.buffer_mut().set_line(row.x, row.y, &self.cell(member, column, row.width), row.width);
+    /// Draws the titles of the columns, and droplets in any rows below them.
+    pub fn draw_rows(&self, frame: &mut Frame, header: Rect, rows: &[(Rect, &Member)], selected: Option<u64>) {
+        let (theme, columns) = (self.context.theme(), self.columns(header.width));
+        let layout = Layout::horizontal(columns.iter().map(|(_, width)| Constraint::Length(*width))).spacing(SPACING);
+        frame.buffer_mut().set_style(header, theme.label);
+        for (&(column, width), &title) in columns.iter().zip(layout.split(header).iter()) {
+            frame.render_widget(self.column_title(column, width), title);
+            self.context.target(title, Target::Column(column));
+            self.draw_column(frame, title, rows, column);
+        }
+        for (row, member) in rows {
+            self.context.target(*row, Target::Row(member.droplet.id.0));
+            if selected == Some(member.droplet.id.0) {
+                frame.buffer_mut().set_style(Rect { width: columns[0].1, ..*row }, theme.selected);
+            }
+        }
+    }
+
+    fn draw_column(&self, frame: &mut Frame, title: Rect, rows: &[(Rect, &Member)], column: Column) {
+        for (row, member) in rows {
+            frame.buffer_mut().set_line(title.x, row.y, &self.cell(member, column, title.width), title.width);
         }
         if let Column::Metric(metric) = column
-            && let Some(area) = chart_area(metric, area)
+            && let Some(area) = chart_area(metric, title)
         {
-            self.draw_charts(frame, area.rows(), members, metric);
+            let members: Vec<&Member> = rows.iter().map(|(_, member)| *member).collect();
+            self.draw_charts(frame, rows.iter().map(|(row, _)| Rect { y: row.y, ..area }), &members, metric);
         }
     }
 
@@ -162,6 +186,9 @@ impl<'a> DropletTable<'a> {
     fn cell(&self, member: &Member, column: Column, width: u16) -> Line<'static> {
         let (context, droplet) = (self.context, &member.droplet);
         match column {
+            Column::Name if self.column_set == ColumnSet::Account => {
+                format!("  {}", fit_name(&droplet.name, usize::from(width).saturating_sub(2))).into()
+            }
             Column::Name => fit_name(&droplet.name, width.into()).bold().into(),
             Column::Status => self.status(member).into(),
             Column::Role => member.role.word().into(),
@@ -195,6 +222,11 @@ impl<'a> DropletTable<'a> {
     }
 
     fn note(&self, member: &Member) -> String {
+        if self.column_set == ColumnSet::Account {
+            let mut findings =
+                self.context.cluster.findings.iter().filter(|finding| finding.droplet == Some(member.droplet.id));
+            return findings.find_map(|finding| label(&finding.kind)).unwrap_or_default().to_owned();
+        }
         let anomaly = self.context.live.and_then(|live| live.anomalies_of(member.droplet.id).next());
         anomaly.map(Anomaly::to_string).or_else(|| self.outliers.find(member).map(Oddity::text)).unwrap_or_default()
     }
@@ -251,6 +283,18 @@ impl<'a> DropletTable<'a> {
         let mut images = observation.members.iter().filter(|m| m.role != Role::Guest).map(|m| observation.image_of(m));
         images.next().is_some_and(|first| images.any(|image| image != first))
     }
+}
+
+fn label(kind: &FindingKind) -> Option<&'static str> {
+    Some(match kind {
+        FindingKind::Off => "off, and still billed",
+        FindingKind::NeverActive => "never started",
+        FindingKind::Unhealthy => "fails health checks",
+        FindingKind::DiskFull { .. } => "disk is nearly full",
+        FindingKind::NoMetrics { silent_for: None } => "no metrics agent",
+        FindingKind::NoMetrics { .. } => "metrics have stopped",
+        _ => return None,
+    })
 }
 
 fn busiest_program<'a>(member: &Member, context: &Context<'a>) -> Option<&'a ProgramUsage> {

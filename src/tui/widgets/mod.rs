@@ -1,5 +1,6 @@
 //! What pages are made of, besides ratatui's own widgets.
 
+pub mod account;
 mod autoscaler;
 mod charts;
 mod cursor;
@@ -25,7 +26,8 @@ use unicode_width::UnicodeWidthStr;
 pub use autoscaler::Autoscaler;
 pub use charts::Charts;
 pub use cursor::TimeCursor;
-pub use droplets::{DropletTable, PanelGrid, droplet_metrics, droplet_records, public_address};
+pub use droplets::{ColumnSet, DropletTable, PanelGrid, droplet_metrics, droplet_records, public_address};
+pub use graph::Graph;
 pub use period::{Period, end_with};
 pub use programs::{draw_program_totals, draw_programs};
 pub use progress::RunningOperation;

@@ -3,6 +3,7 @@
 
 mod droplet;
 mod lenient;
+mod pool;
 mod resources;
 mod series;
 
@@ -10,7 +11,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 pub use droplet::Droplet;
-pub use resources::{Account, Action, Firewall, Image, InvoiceItem, LoadBalancer, PoolMember, Size, Tag};
+pub use pool::{Pool, PoolEvent, PoolMember};
+pub use resources::{Account, Action, Firewall, Image, InvoiceItem, LoadBalancer, Size, Tag};
 pub use series::parse as parse_series;
 
 /// Converts an item of the API. The error names the item.

@@ -109,6 +109,10 @@ pub struct Firewall {
     droplet_ids: Vec<u64>,
     #[serde(default, deserialize_with = "optional")]
     tags: Vec<String>,
+    #[serde(default, deserialize_with = "optional")]
+    inbound_rules: Vec<Value>,
+    #[serde(default, deserialize_with = "optional")]
+    outbound_rules: Vec<Value>,
 }
 
 impl TryFrom<Firewall> for cluster::Firewall {
@@ -116,22 +120,11 @@ impl TryFrom<Firewall> for cluster::Firewall {
 
     fn try_from(wire: Firewall) -> Result<Self, String> {
         let droplets = wire.droplet_ids.into_iter().map(DropletId).collect();
-        Ok(Self { id: wire.id, name: wire.name, droplets, tags: wire.tags })
-    }
-}
-
-/// A droplet of an Autoscale Pool.
-#[derive(Deserialize)]
-pub struct PoolMember {
-    #[serde(deserialize_with = "integer")]
-    droplet_id: u64,
-}
-
-impl TryFrom<PoolMember> for DropletId {
-    type Error = String;
-
-    fn try_from(wire: PoolMember) -> Result<Self, String> {
-        Ok(Self(wire.droplet_id))
+        let sources = wire.inbound_rules.iter().map(|rule| &rule["sources"]["tags"]);
+        let lists = sources.chain(wire.outbound_rules.iter().map(|rule| &rule["destinations"]["tags"]));
+        let rule_tags =
+            lists.filter_map(Value::as_array).flatten().filter_map(Value::as_str).map(str::to_owned).collect();
+        Ok(Self { id: wire.id, name: wire.name, droplets, tags: wire.tags, rule_tags })
     }
 }
 

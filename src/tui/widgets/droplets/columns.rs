@@ -13,12 +13,22 @@ const MIN_CHART_WIDTH: u16 = 10;
 /// In a narrower table, the busiest program takes the place of age and price.
 const WIDE: u16 = 110;
 
+/// Who decides about the columns: the user, or a page.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ColumnSet {
+    Chosen,
+    Live,
+    Account,
+}
+
 impl DropletTable<'_> {
     /// Returns the columns that fit, with their widths. The first metrics share what is left for their charts.
     pub(super) fn columns(&self, width: u16) -> Vec<(Column, u16)> {
         // Names are host names, so they are ASCII.
         let longest = self.members.iter().map(|member| member.droplet.name.len()).max().unwrap_or(0);
-        let name = u16::try_from(longest).unwrap_or(u16::MAX).clamp(8, (width / 4).clamp(8, 28));
+        let is_account = self.column_set == ColumnSet::Account;
+        let name =
+            u16::try_from(longest + 2 * usize::from(is_account)).unwrap_or(u16::MAX).clamp(8, (width / 4).clamp(8, 28));
         let fixed = |column: &Column| match column {
             Column::Name => name,
             Column::Status => 11,
@@ -26,6 +36,7 @@ impl DropletTable<'_> {
             Column::Metric(metric) => value_width(*metric),
             Column::Age => 4,
             Column::Address => 15,
+            Column::Note if is_account => 21,
             Column::Note => 24,
             Column::Version => 17,
             Column::Program if width < WIDE => 19,
@@ -41,7 +52,8 @@ impl DropletTable<'_> {
         let left = (width + SPACING).saturating_sub(total(&columns));
         // A disk changes too slowly for a chart.
         let has_chart = |column: &&Column| matches!(column, Column::Metric(metric) if *metric != Metric::Disk);
-        let charts: Vec<&Column> = columns.iter().filter(has_chart).take((left / MIN_CHART_WIDTH).into()).collect();
+        let most = (left / MIN_CHART_WIDTH).min(if is_account { 1 } else { u16::MAX });
+        let charts: Vec<&Column> = columns.iter().filter(has_chart).take(most.into()).collect();
         let share = left / u16::try_from(charts.len()).unwrap_or(1).max(1);
         columns
             .iter()
@@ -50,11 +62,19 @@ impl DropletTable<'_> {
     }
 
     fn chosen_columns(&self, width: u16) -> Vec<Column> {
-        if self.is_live_page {
-            let [cpu, memory, disk] = [Metric::Cpu, Metric::Memory, Metric::Disk].map(Column::Metric);
-            return vec![Column::Status, cpu, memory, disk, Column::Program];
+        let metrics = [Metric::Cpu, Metric::Memory, Metric::Disk].map(Column::Metric).into_iter();
+        match self.column_set {
+            ColumnSet::Chosen => self.context.settings.columns.clone().unwrap_or_else(|| self.usual_columns(width)),
+            ColumnSet::Live => [Column::Status].into_iter().chain(metrics).chain([Column::Program]).collect(),
+            ColumnSet::Account => {
+                let has_metrics = !self.context.state.account.as_ref().is_some_and(|account| account.lacks_metrics());
+                [Column::Status]
+                    .into_iter()
+                    .chain(metrics.filter(|_| has_metrics))
+                    .chain([Column::Price, Column::Note])
+                    .collect()
+            }
         }
-        self.context.settings.columns.clone().unwrap_or_else(|| self.usual_columns(width))
     }
 
     /// Returns the status, the metrics, the busiest program, age and price.
@@ -79,7 +99,9 @@ impl DropletTable<'_> {
             _ => false,
         };
         // In a large cluster, only the metrics that decide are fetched.
-        let has_all = self.context.live.is_some() || self.members.iter().all(|member| member.is_sampled);
+        let has_all = self.context.live.is_some()
+            || self.context.cluster.group.is_some()
+            || self.members.iter().all(|member| member.is_sampled);
         let is_shown = |metric: &Metric| {
             metric.scope() == Scope::Droplet && (decisive.contains(metric) || is_basic(metric) && has_all)
         };

@@ -1,0 +1,225 @@
+//! Removes the tags that dropscale keeps for a cluster, so that it is no longer managed. Nothing else is changed.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures::future;
+
+use super::Nonces;
+use super::lease::Lease;
+use super::result::Stop;
+use crate::cloud::{Cloud, CloudError, CloudErrorKind, TagSummary};
+use crate::cluster::{
+    Backoff, ClusterSpec, Firewall, LoadBalancer, LogEntry, Observation, Presence, ReleaseRecord, Role, SERVING,
+    legacy, owning_cluster, plural,
+};
+use crate::observe::{MetricSelection, Observer};
+use crate::policy::Refusal;
+
+/// Why the tags are not removed, or not all of them.
+#[derive(Debug, thiserror::Error)]
+pub enum LeaveError {
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    #[error("an operation is unfinished. Finish it first with `dropscale doctor --fix`")]
+    Unfinished,
+    #[error("a release is running. Wait for its end, or take it back with `dropscale deploy --undo`")]
+    Releasing,
+    #[error(
+        "{0} autoscales this cluster. Stop dropscale there first. If it was killed, it counts as running for up to 45 minutes"
+    )]
+    Scaled(String),
+    #[error("the cluster has {}. Remove each with `dropscale down`, or pass --keep-clones", plural(*.0, "clone"))]
+    Clones(usize),
+    #[error("the cluster has changed since its tags were listed. Run the command again")]
+    Changed,
+    #[error(transparent)]
+    Cloud(#[from] CloudError),
+    #[error("{0}. Run the command again to remove the rest")]
+    Failed(String),
+}
+
+/// Why a tag of the cluster stays.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum KeptBecause {
+    #[error("the load balancer {0} uses it")]
+    LoadBalancer(String),
+    #[error("the firewall {0} uses it")]
+    Firewall(String),
+    #[error("a firewall may use it, and the token lacks the scope firewall:read")]
+    FirewallsUnknown,
+    #[error("it may belong to another cluster with the same prefix")]
+    Shared,
+}
+
+/// What leaving a cluster removes and keeps.
+#[derive(Debug)]
+pub struct Departure {
+    pub observation: Observation,
+    /// In the order of their removal.
+    pub removed: Vec<String>,
+    pub kept: Vec<(String, KeptBecause)>,
+}
+
+/// What else in the account can depend on a tag.
+struct TagUsers {
+    balancers: Vec<LoadBalancer>,
+    firewalls: Option<Vec<Firewall>>,
+    is_prefix_shared: bool,
+}
+
+impl Departure {
+    /// Reads the cluster and lists its tags. `has_twin` says that another configured cluster has the same prefix.
+    pub async fn plan<C: Cloud>(
+        cloud: &Arc<C>,
+        spec: &Arc<ClusterSpec>,
+        keeps_clones: bool,
+        has_twin: bool,
+    ) -> Result<Self, LeaveError> {
+        let observation = observer(cloud, spec).read().await?;
+        if let Some(lock) = observation.lock() {
+            return Err(Refusal::in_flight(lock, observation.at).into());
+        }
+        check(&observation, keeps_clones)?;
+        let (tags, balancers, firewalls) = future::join3(cloud.tags(), cloud.load_balancers(), cloud.firewalls()).await;
+        let firewalls = match firewalls {
+            Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => None,
+            firewalls => Some(firewalls?),
+        };
+        let mut tags = tags?;
+        let is_twin = |tag: &TagSummary| {
+            let prefix = owning_cluster(&tag.name)
+                .filter(|other| !other.eq_ignore_ascii_case(&spec.tag))
+                .and(tag.name.rsplit(':').next());
+            prefix == Some(&spec.clone_prefix) || (names_prefix(&tag.name, spec) && is_elsewhere(tag, &observation))
+        };
+        let users =
+            TagUsers { balancers: balancers?, firewalls, is_prefix_shared: has_twin || tags.iter().any(is_twin) };
+        tags.retain(|tag| names_prefix(&tag.name, spec) || names_cluster(&tag.name, spec));
+        // If this is interrupted, old records must not look like the current one, and no clone may outlive the version in use.
+        tags.sort_by_key(|tag| (tag.droplets > 0, !names_cluster(&tag.name, spec)));
+        let (mut removed, mut kept) = (Vec::new(), Vec::new());
+        for tag in tags {
+            match users.reason_to_keep(&tag, &observation, spec) {
+                Some(reason) => kept.push((tag.name, reason)),
+                None => removed.push(tag.name),
+            }
+        }
+        Ok(Self { observation, removed, kept })
+    }
+
+    /// Removes the tags under the lock. Otherwise a clone that is being created could lose the tag that makes it ours.
+    pub async fn carry_out<C: Cloud>(
+        &self,
+        cloud: &Arc<C>,
+        spec: &Arc<ClusterSpec>,
+        nonces: &Nonces,
+    ) -> Result<(), LeaveError> {
+        // Without a base droplet, no operation can start.
+        let lease = self.observation.base.map(|base| Lease::new(Arc::clone(cloud), Arc::clone(spec), base, nonces()));
+        let result = self.remove(cloud, spec, lease.as_ref()).await;
+        if let Some(lease) = lease {
+            lease.release().await;
+        }
+        result
+    }
+
+    async fn remove<C: Cloud>(
+        &self,
+        cloud: &Arc<C>,
+        spec: &Arc<ClusterSpec>,
+        lease: Option<&Lease<C>>,
+    ) -> Result<(), LeaveError> {
+        if let Some(lease) = lease {
+            lease.acquire().await?;
+        }
+        let current = observer(cloud, spec).read().await?;
+        check(&current, true)?;
+        let state = |seen: &Observation| {
+            (seen.members.iter().map(|it| it.droplet.id).collect::<BTreeSet<_>>(), seen.release.clone())
+        };
+        if state(&current) != state(&self.observation) {
+            return Err(LeaveError::Changed);
+        }
+        for tag in &self.removed {
+            if let Some(lease) = lease {
+                lease.renew().await;
+                lease.check().await?;
+            }
+            cloud.delete_tag(tag).await.map_err(|error| {
+                if error.is_unauthorized() { error.into() } else { LeaveError::Failed(error.to_string()) }
+            })?;
+        }
+        Ok(())
+    }
+}
+
+impl From<Stop> for LeaveError {
+    fn from(stop: Stop) -> Self {
+        match stop {
+            Stop::Refused(refusal) => Self::Refused(refusal),
+            Stop::Failed { text, .. } => Self::Failed(text),
+        }
+    }
+}
+
+fn observer<C: Cloud>(cloud: &Arc<C>, spec: &Arc<ClusterSpec>) -> Observer<C> {
+    Observer::new(Arc::clone(cloud), Arc::clone(spec), MetricSelection::default())
+}
+
+fn check(observation: &Observation, keeps_clones: bool) -> Result<(), LeaveError> {
+    observation.require_known_tags().map_err(Refusal::from)?;
+    let clones = observation.members.iter().filter(|member| member.role == Role::Clone).count();
+    if let Some(scaler) = observation.scaled_by() {
+        Err(LeaveError::Scaled(scaler.host.clone()))
+    } else if observation.releasing.is_some() {
+        Err(LeaveError::Releasing)
+    } else if observation.members.iter().any(|member| member.is_unfinished() || member.is_rolling()) {
+        Err(LeaveError::Unfinished)
+    } else if clones > 0 && !keeps_clones {
+        Err(LeaveError::Clones(clones))
+    } else {
+        Ok(())
+    }
+}
+
+/// Returns true for the tags that contain the cluster's tag.
+fn names_cluster(tag: &str, spec: &ClusterSpec) -> bool {
+    [spec.ownership_tag(), format!("{SERVING}{}", spec.tag), legacy::leaving_tag(&spec.tag)]
+        .iter()
+        .any(|own| own.eq_ignore_ascii_case(tag))
+}
+
+/// Returns true for the tags that contain the prefix of its clones.
+fn names_prefix(tag: &str, spec: &ClusterSpec) -> bool {
+    let prefix = &spec.clone_prefix;
+    spec.is_base_tag(tag)
+        || ReleaseRecord::parse(prefix, tag).is_some()
+        || Presence::parse(prefix, tag).is_some()
+        || LogEntry::parse(prefix, tag).is_some()
+        || Backoff::parse(&spec.release_prefix(), tag).is_some()
+}
+
+/// Returns true if a droplet outside the cluster has the tag.
+fn is_elsewhere(tag: &TagSummary, observation: &Observation) -> bool {
+    tag.droplets > observation.members.iter().filter(|member| member.droplet.has_tag(&tag.name)).count() as u64
+}
+
+impl TagUsers {
+    fn reason_to_keep(&self, tag: &TagSummary, observation: &Observation, spec: &ClusterSpec) -> Option<KeptBecause> {
+        let uses = |firewall: &&Firewall| {
+            firewall.tags.iter().chain(&firewall.rule_tags).any(|used| used.eq_ignore_ascii_case(&tag.name))
+        };
+        if let Some(balancer) = self.balancers.iter().find(|balancer| balancer.selects(&tag.name)) {
+            Some(KeptBecause::LoadBalancer(balancer.name.clone()))
+        } else if let Some(firewall) = self.firewalls.iter().flatten().find(uses) {
+            Some(KeptBecause::Firewall(firewall.name.clone()))
+        } else if names_cluster(&tag.name, spec) {
+            // The other tags contain a time or a number, so no firewall is set up with them.
+            self.firewalls.is_none().then_some(KeptBecause::FirewallsUnknown)
+        } else {
+            (is_elsewhere(tag, observation) || (self.is_prefix_shared && tag.droplets == 0))
+                .then_some(KeptBecause::Shared)
+        }
+    }
+}

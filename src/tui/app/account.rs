@@ -1,0 +1,69 @@
+//! Moves between the configured clusters, the account and its groups.
+
+use std::mem;
+
+use super::{App, Page};
+use crate::cluster::DropletId;
+use crate::tui::overlays::InitHint;
+use crate::tui::pages::{AccountPage, Dashboard};
+use crate::tui::view::{Effect, Task, View};
+use crate::worker::Command;
+
+/// What is kept while the user looks at the account.
+#[derive(Default)]
+pub struct AccountVisit {
+    /// The configured cluster to return to.
+    cluster: usize,
+    /// The page of the account while another one is shown, with its selection and its filter.
+    page: Option<Page>,
+    /// The droplets and groups on the screen, as the worker knows them.
+    shown: (Vec<DropletId>, Vec<usize>),
+}
+
+impl App {
+    fn shows_account(&self) -> bool {
+        self.shared.state.account_index() == Some(self.shared.settings.cluster)
+    }
+
+    /// Replaces all pages by the first one of the selected cluster.
+    pub(super) fn open_first_page(&mut self, droplet: Option<DropletId>) {
+        let page = |view: Box<dyn View>| Page { name: "", view, filter: String::new() };
+        self.pages = vec![if self.shows_account() {
+            self.visit.page.take().unwrap_or_else(|| page(Box::<AccountPage>::default()))
+        } else {
+            page(Box::new(Dashboard::new(droplet)))
+        }];
+    }
+
+    /// Call this before another cluster is selected.
+    pub(super) fn remember_page(&mut self) {
+        if self.shows_account() {
+            self.visit.page = mem::take(&mut self.pages).into_iter().next();
+        } else if self.context().cluster.group.is_none() {
+            self.visit.cluster = self.shared.settings.cluster;
+        }
+    }
+
+    /// Goes to the account, or from there back to the configured cluster.
+    pub(super) fn toggle_account(&self) -> Vec<Effect> {
+        let state = &self.shared.state;
+        let next = if self.shows_account() { Some(self.visit.cluster) } else { state.account_index() };
+        next.map(Effect::SelectCluster).into_iter().collect()
+    }
+
+    pub(super) fn offer_init(&mut self) {
+        let Some(page) = self.page() else { return };
+        let group = page.view.visible_groups().first().copied().unwrap_or(self.shared.settings.cluster);
+        self.overlay = Some(Box::new(InitHint::new(group, page.view.droplet())));
+    }
+
+    /// Tells the worker what is on the screen, since only that gets metrics.
+    pub(super) fn report_shown(&mut self) {
+        let Some(page) = self.page().filter(|_| self.context().cluster.group.is_some()) else { return };
+        let shown = (page.view.visible_droplets(), page.view.visible_groups());
+        if shown != self.visit.shown {
+            self.visit.shown = shown.clone();
+            self.tasks.push(Task::Send(Command::Show { droplets: shown.0, groups: shown.1 }));
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! The sentences about a watched account, for its page and for those of its groups.
+
+use ratatui::style::Stylize;
+use ratatui::text::{Line, Span};
+
+use crate::cluster::{DropletId, Group, Manager};
+use crate::tui::view::Context;
+
+/// Returns why something is missing or late.
+#[must_use]
+pub fn notes(context: &Context) -> Vec<Line<'static>> {
+    let Some(account) = &context.state.account else { return Vec::new() };
+    let gaps = account.gaps.iter().map(|gap| Line::styled(gap.to_string(), context.theme().warning));
+    let slow = "Some metrics wait, to leave API requests for other programs";
+    gaps.chain(account.is_throttled.then(|| Line::styled(slow, context.theme().label))).collect()
+}
+
+/// Returns what autoscaling would have saved, if the group can have an estimate.
+#[must_use]
+pub fn savings_line(context: &Context, group: &Group) -> Option<Line<'static>> {
+    let (account, label) =
+        (context.state.account.as_ref().filter(|account| account.can_estimate(group))?, context.theme().label);
+    Some(match account.savings.get(&group.id).map(AsRef::as_ref) {
+        None => Line::styled("Estimating what autoscaling would have saved …", label),
+        Some(Err(why)) => Line::styled(format!("No estimate of savings: {why}"), label),
+        Some(Ok(savings)) => Line::from(vec![
+            savings.to_string().into(),
+            Span::styled(format!(" (estimated from the last {})", savings.period()), label),
+        ]),
+    })
+}
+
+/// Returns what to do to scale a group.
+#[must_use]
+pub fn init_line(context: &Context, group: &Group, droplet: Option<DropletId>) -> Line<'static> {
+    let command = context.state.account.as_ref().and_then(|account| account.resources.init_command(group, droplet));
+    let text = match (&group.manager, &command) {
+        (Some(Manager::Pool(_) | Manager::Kubernetes), _) => "DigitalOcean scales these droplets",
+        (_, None) => "Autoscaling starts from a running droplet",
+        (Some(Manager::Dropscale(_)), _) => "To manage it from here, too: ",
+        (None, _) if group.balancer.is_some() => "To autoscale it: ",
+        (None, _) => "To autoscale behind a new load balancer: ",
+    };
+    let command = command.map(|command| (command + &context.options.command_flags).bold());
+    [Span::styled(text, context.theme().label)].into_iter().chain(command).collect()
+}
+
+/// Returns the index of the cluster that is configured here for this group.
+#[must_use]
+pub fn configured_cluster(context: &Context, group: &Group) -> Option<usize> {
+    let id = &group.balancer.as_ref()?.id;
+    context.state.clusters.iter().position(|cluster| {
+        cluster
+            .observation
+            .as_ref()
+            .and_then(|seen| seen.load_balancer.as_ref())
+            .is_some_and(|balancer| balancer.id == *id)
+    })
+}

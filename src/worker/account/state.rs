@@ -1,0 +1,65 @@
+//! What is published of the account.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::backtest::savings::{NoEstimate, Savings};
+use crate::cluster::{ClusterSpec, Group, GroupId, Resources, Timing};
+use crate::observe::Gap;
+use crate::policy::Policy;
+use crate::worker::ClusterState;
+
+/// The settings for watching an account.
+#[derive(Debug, Clone, Default)]
+pub struct AccountSetup {
+    /// How often the account is read, and when metrics are too old.
+    pub timing: Timing,
+    /// A group that follows the account from the start, before anything is read.
+    pub group: Option<Group>,
+}
+
+/// An account that is only watched.
+#[derive(Debug, Clone)]
+pub struct AccountState {
+    /// The whole account, and then each group that has been seen. They keep their places.
+    pub watched: Vec<ClusterState>,
+    /// The places of the current groups, in their order.
+    pub listed: Vec<usize>,
+    /// The latest listing.
+    pub resources: Arc<Resources>,
+    /// What could not be read.
+    pub gaps: Vec<Gap>,
+    /// The estimates that have finished.
+    pub savings: BTreeMap<GroupId, Arc<Result<Savings, NoEstimate>>>,
+    /// Whether metrics wait, to leave requests to other programs.
+    pub is_throttled: bool,
+}
+
+impl AccountState {
+    pub(in crate::worker) fn new(setup: &AccountSetup, range: Duration) -> Self {
+        let resources = Arc::<Resources>::default();
+        let groups = [resources.group(&GroupId::Account)].into_iter().chain(setup.group.clone());
+        let watched = groups.map(|group| watch(group, &setup.timing, range)).collect();
+        Self { watched, listed: Vec::new(), resources, gaps: Vec::new(), savings: BTreeMap::new(), is_throttled: false }
+    }
+
+    /// Returns true if the token may not read metrics.
+    #[must_use]
+    pub fn lacks_metrics(&self) -> bool {
+        self.gaps.iter().any(|gap| gap.part == Gap::METRICS && gap.is_forbidden())
+    }
+
+    /// Returns true if it makes sense to ask what autoscaling would save there.
+    #[must_use]
+    pub fn can_estimate(&self, group: &Group) -> bool {
+        let has_requests = group.balancer.as_ref().is_some_and(|balancer| balancer.forwards_http);
+        has_requests && group.manager.is_none() && !group.members.is_empty() && !self.lacks_metrics()
+    }
+}
+
+/// Returns a group that has not been read yet.
+pub(super) fn watch(group: Group, timing: &Timing, range: Duration) -> ClusterState {
+    let (spec, policy) = (ClusterSpec::watched(&group.name, timing.clone()), Policy::watched(&group, timing));
+    ClusterState { group: Some(Arc::new(group)), ..ClusterState::new(Arc::new(spec), Arc::new(policy), range) }
+}

@@ -1,0 +1,5 @@
+//! An account without a configuration: its page, its groups, the commands that look at them, and leaving.
+
+mod commands;
+mod page;
+mod undo;

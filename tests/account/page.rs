@@ -1,0 +1,330 @@
+//! The interface with the real worker, in virtual time and with the API's limits.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crossterm::event::KeyCode;
+use dropscale::cluster::{Metric, Nonce};
+use dropscale::policy::Policy;
+use dropscale::scaling::{Change, Operation};
+use dropscale::simulator::{ApiError, ApiFault, Call, Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::tui::{Options, Task, fixtures};
+use dropscale::worker::{self, AccountSetup, AppState, ClusterSetup, Command, Handle, Setup};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::screen::{Screen, snapshot};
+
+const ROUND_TRIP: Duration = Duration::from_millis(100);
+const MINUTE: Duration = Duration::from_secs(60);
+const VISITOR: u32 = 1;
+
+struct Visit {
+    world: SharedWorld,
+    clock: TokioClock,
+    worker: Handle,
+    screen: Screen,
+    started_at: Instant,
+    /// What the interface has asked for besides commands.
+    tasks: Vec<Task>,
+}
+
+fn account() -> Scenario {
+    let mut scenario = Scenario::named("account").unwrap();
+    // A week is enough, and takes less time to generate.
+    scenario.metrics.past = Duration::from_secs(7 * 86_400);
+    scenario
+}
+
+fn cluster_of(droplets: u32) -> Scenario {
+    let text = format!(
+        "description = ''\nhistory = '10m'\ncluster.clones = {}\nload_balancer.tag = 'web'\nworkload.base = {}.0",
+        droplets.max(1) - 1,
+        droplets * 50
+    );
+    let mut scenario = Scenario::parse(&text, "test").unwrap();
+    scenario.cluster.plain = droplets <= 1;
+    scenario
+}
+
+fn autoscaler(world: &SharedWorld) -> ClusterSetup {
+    let spec = Arc::new(world.with(|world| world.scenario().cluster_spec()));
+    let policy = Policy { max: 2000, scale_up: [(Metric::Cpu, 90.0)].into(), ..Policy::default() };
+    ClusterSetup { spec, policy: Arc::new(policy), auto: true }
+}
+
+impl Visit {
+    fn start(scenario: Scenario, size: (u16, u16)) -> Self {
+        Self::with(scenario, size, |_| Vec::new())
+    }
+
+    fn with(mut scenario: Scenario, size: (u16, u16), prepare: impl FnOnce(&SharedWorld) -> Vec<ClusterSetup>) -> Self {
+        (scenario.latency.min, scenario.latency.max) = (ROUND_TRIP, ROUND_TRIP);
+        let clock = TokioClock::starting_at(fixtures::now());
+        let world = SharedWorld::new(&scenario, 1, Arc::new(clock)).unwrap();
+        world.with(World::keep_log);
+        let cloud = SimulatedCloud::new(world.clone(), Arc::new(clock)).with_caller(VISITOR);
+        let setup = Setup::new(prepare(&world), Arc::new(|| Nonce::new(1)));
+        let worker = worker::start(Arc::new(cloud), Setup { account: Some(AccountSetup::default()), ..setup });
+        let options = Options { clock: Arc::new(clock), is_live: true, ..fixtures::options() };
+        let screen = Screen::with(AppState::clone(&worker.state.borrow()), options, size);
+        Self { world, clock, worker, screen, started_at: Instant::now(), tasks: Vec::new() }
+    }
+
+    fn run(&mut self, tasks: Vec<Task>) {
+        for task in tasks.into_iter().chain(self.screen.app.take_tasks()) {
+            match task {
+                Task::Send(command) => self.worker.commands.try_send(command).unwrap(),
+                task => self.tasks.push(task),
+            }
+        }
+    }
+
+    fn press(&mut self, key: KeyCode) {
+        let tasks = self.screen.press(key);
+        self.run(tasks);
+    }
+
+    fn keys(&mut self, keys: &str) {
+        keys.chars().for_each(|key| self.press(KeyCode::Char(key)));
+    }
+
+    /// Shows each new state until the screen is as wanted, or the time is over.
+    async fn follow(&mut self, time: Duration, is_done: impl Fn(&str) -> bool) -> bool {
+        let deadline = Instant::now() + time;
+        while !is_done(&self.screen.text()) {
+            let Ok(changed) = timeout_at(deadline, self.worker.state.changed()).await else { return false };
+            changed.unwrap();
+            self.show_latest();
+        }
+        true
+    }
+
+    fn show_latest(&mut self) {
+        self.screen.app.set_state(Arc::clone(&self.worker.state.borrow_and_update()));
+        self.screen.draw();
+        self.run(Vec::new());
+    }
+
+    /// Returns how many round trips have passed since the start.
+    async fn until(&mut self, is_done: impl Fn(&str) -> bool) -> f64 {
+        assert!(self.follow(MINUTE * 3, is_done).await, "{}", self.screen.text());
+        self.started_at.elapsed().div_duration_f64(ROUND_TRIP).round()
+    }
+
+    async fn expect(&mut self, text: &str) -> f64 {
+        self.until(|screen| screen.contains(text)).await
+    }
+
+    fn calls(&self) -> Vec<Call> {
+        self.world.with(|world| world.log().iter().filter(|call| call.caller == VISITOR).cloned().collect())
+    }
+
+    fn has_only_read(&self) -> bool {
+        self.calls().iter().all(|call| call.method == "GET")
+    }
+}
+
+/// Returns true if each running droplet with an agent has its three values.
+fn has_metrics(screen: &str) -> bool {
+    let mut rows = screen
+        .lines()
+        .filter(|line| line.starts_with("   ") && line.contains('●') && !line.contains("bastion"))
+        .peekable();
+    rows.peek().is_some() && rows.all(|row| row.matches('%').count() == 3)
+}
+
+fn most_within(calls: &[Call], time: Duration) -> usize {
+    let length = i64::try_from(time.as_millis()).unwrap();
+    let count =
+        |(index, first): (usize, &Call)| calls[index..].partition_point(|call| call.at_ms < first.at_ms + length);
+    calls.iter().enumerate().map(count).max().unwrap_or(0)
+}
+
+#[tokio::test(start_paused = true)]
+async fn names_take_two_round_trips_and_visible_metrics_four() {
+    for (scenario, summary) in
+        [(cluster_of(1), "1 droplet in"), (account(), "14 droplets in"), (cluster_of(1000), "1000 droplets in")]
+    {
+        let mut visit = Visit::start(scenario, (120, 36));
+        let (names, metrics) = (visit.expect(summary).await, visit.until(has_metrics).await);
+        println!(
+            "{summary}: names after {names} round trips, metrics after {metrics}, {} requests",
+            visit.calls().len()
+        );
+        assert!(names <= 2.0 && metrics <= 4.0 && visit.calls().len() < 130 && visit.has_only_read());
+    }
+    let mut visit = Visit::with(cluster_of(0), (80, 24), |world| {
+        world.with(|world| world.delete_by_hand(world.droplets().map(|it| it.id).max().unwrap()));
+        Vec::new()
+    });
+    assert!(visit.expect("This account has no droplets").await <= 2.0);
+    visit.keys("pTcouahlxy\t");
+    assert!(!visit.tasks.iter().any(|task| matches!(task, Task::ReadLive(_) | Task::ReadLogs(_))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_first_screen_says_what_it_costs_what_is_sick_and_what_would_be_saved() {
+    let mut visit = Visit::start(account(), (120, 36));
+    visit.expect("would have saved about $").await;
+    for text in [
+        "old-staging is off and still billed ($48/mo)",
+        "worker-2 is 94% full",
+        "bastion sends no metrics",
+        "dropscale init --droplet shop000",
+    ] {
+        visit.screen.expect(text);
+    }
+    snapshot("account_120x36", &visit.screen);
+    visit.screen.resize(80, 24);
+    snapshot("account_80x24", &visit.screen);
+    for (width, height) in [(1, 1), (50, 12), (60, 20), (200, 60)] {
+        visit.screen.resize(width, height);
+    }
+    let sick = visit.world.with(|world| world.droplets().find(|it| it.name == "shop002").unwrap().id);
+    visit.world.with(|world| world.set_unhealthy(sick, true));
+    visit.follow(MINUTE * 6, |screen| screen.contains("fails health checks")).await;
+    visit.screen.expect("shop002 fails the load balancer's health check");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_estimate_also_says_nothing_or_why_there_is_none() {
+    let mut steady = account();
+    (steady.workload.night, steady.workload.base) = (0.0, 780.0);
+    Visit::start(steady, (120, 36)).expect("would have saved nothing: ").await;
+    let mut young = cluster_of(3);
+    young.cluster.foreign = true;
+    Visit::start(young, (120, 36))
+        .expect("No estimate of savings: the load balancer has recorded less than a day")
+        .await;
+    let mut managed = Visit::start(cluster_of(3), (120, 36));
+    managed.expect("load balancer, managed by dropscale").await;
+    managed.screen.expect_absent("sav");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_has_the_usual_pages_and_no_way_to_change_anything() {
+    let mut visit = Visit::start(account(), (120, 36));
+    visit.until(has_metrics).await;
+    visit.keys("jj");
+    visit.press(KeyCode::Enter);
+    visit.expect("Server errors").await;
+    visit.expect("would have saved about").await;
+    snapshot("watched_group", &visit.screen);
+    assert_eq!(visit.tasks, [], "the setting `live` is only for configured clusters");
+    for key in "udaLDAPNtRw".chars() {
+        visit.press(KeyCode::Char(key));
+        visit.screen.expect("To autoscale it: dropscale init --droplet shop000");
+        visit.keys("y");
+        visit.press(KeyCode::Esc);
+    }
+    for cluster in 0..3 {
+        let operation = Operation::requested(Change::Up(1));
+        visit.run([Command::Run { cluster, operation }, Command::Auto { cluster, on: true }].map(Task::Send).to_vec());
+    }
+    visit.press(KeyCode::Enter);
+    visit.expect("used on /").await;
+    visit.keys("S");
+    assert!(matches!(&visit.tasks[..], [Task::Ssh(droplet)] if droplet.name == "shop001"));
+    visit.keys("0p");
+    assert!(
+        matches!(visit.tasks.last(), Some(Task::ReadLive(Some(request))) if request.cluster == 1),
+        "only the selected group"
+    );
+    visit.follow(MINUTE * 5, |_| false).await;
+    assert!(visit.has_only_read());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pool_shows_its_limits_its_target_and_its_history() {
+    let mut visit = Visit::start(account(), (120, 36));
+    visit.expect("14 droplets").await;
+    visit.keys("/api");
+    visit.press(KeyCode::Enter);
+    visit.keys("u");
+    visit.screen.expect("DigitalOcean scales these droplets");
+    visit.press(KeyCode::Esc);
+    visit.press(KeyCode::Enter);
+    visit.expect("The pool scaled from 2 to 3 droplets").await;
+    visit.screen.expect("Autoscale Pool, 1 to 5 droplets, CPU target 50%");
+    visit.press(KeyCode::Esc);
+    visit.screen.expect("clear filter");
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_of_kubernetes_are_folded_and_cost_no_requests() {
+    let text = "description = ''\nworkload.base = 1.0\ncluster.plain = true\n[[droplets]]\nname = 'node'\ncount = 40\ntags = ['k8s', 'k8s:worker']";
+    let mut visit = Visit::start(Scenario::parse(text, "test").unwrap(), (80, 24));
+    visit.expect("Kubernetes …  40 droplets").await;
+    visit.follow(MINUTE / 2, |_| false).await;
+    assert!(visit.calls().len() < 10, "{:?}", visit.calls());
+    visit.keys("Gl");
+    visit.screen.expect("node-1");
+}
+
+#[tokio::test(start_paused = true)]
+async fn failures_are_named_and_end_by_themselves() {
+    let mut visit = Visit::with(account(), (120, 36), |world| {
+        world.with(|world| world.set_outage(true));
+        Vec::new()
+    });
+    visit.expect("HTTP 503").await;
+    visit.screen.expect_absent("no droplets");
+    visit.world.with(|world| {
+        world.set_outage(false);
+        world.inject(|call| match call.path.as_str() {
+            path if path.contains("/load_balancers") => ApiFault::Error(ApiError::new(500, "broken")),
+            path if path.contains("/metrics/") => ApiFault::Error(ApiError::new(500, "broken")),
+            _ => ApiFault::None,
+        });
+    });
+    visit.expect("Metrics cannot be read").await;
+    visit.screen.expect("Load balancers cannot be read");
+    visit.screen.expect_absent("agent");
+    visit.world.with(World::clear_injection);
+    visit.until(|screen| has_metrics(screen) && screen.contains("shop-lb") && !screen.contains("cannot")).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_a_configuration_the_account_is_one_key_away_and_costs_nothing_until_then() {
+    let mut visit = Visit::with(Scenario::named("shop").unwrap(), (120, 36), |world| {
+        vec![ClusterSetup { auto: false, ..autoscaler(world) }]
+    });
+    visit.expect("web005").await;
+    assert!(!visit.calls().iter().any(|call| call.path.contains("autoscale")));
+    visit.keys("0");
+    visit.expect("load balancer of the cluster web").await;
+    visit.press(KeyCode::Enter);
+    visit.screen.expect("u scale up");
+    visit.keys("0G");
+    visit.press(KeyCode::Enter);
+    visit.screen.expect("account / Others");
+    visit.press(KeyCode::Esc);
+    visit.press(KeyCode::Esc);
+    visit.screen.expect("u scale up");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_hour_of_scrolling_beside_an_autoscaler_takes_a_third_of_the_requests_at_most() {
+    for droplets in [14, 1000] {
+        let mut visit = Visit::start(cluster_of(droplets), (120, 36));
+        let cloud = Arc::new(SimulatedCloud::new(visit.world.clone(), Arc::new(visit.clock)));
+        let setup = Setup::new(vec![autoscaler(&visit.world)], Arc::new(|| Nonce::new(2)));
+        let service = worker::start(cloud, Setup { focus: None, range: Duration::ZERO, ..setup });
+        for _ in 0..30 {
+            // Drawing each state of a thousand droplets would take minutes.
+            sleep(MINUTE * 2).await;
+            visit.show_latest();
+            visit.press(KeyCode::PageDown);
+            let state = Arc::clone(&service.state.borrow());
+            assert_eq!(state.clusters[0].observation.as_ref().unwrap().problems, []);
+        }
+        let (own, all) = (visit.calls(), visit.world.with(|world| world.log().to_vec()));
+        let (hour, minute) = (most_within(&all, MINUTE * 60), most_within(&all, MINUTE));
+        println!(
+            "{droplets} droplets: {} own requests. With the autoscaler {hour} an hour, at most {minute} a minute",
+            own.len()
+        );
+        assert!(own.len() <= 5000 / 3 && hour < 5000 && minute <= 250 && visit.has_only_read());
+        visit.until(has_metrics).await;
+    }
+}
