@@ -134,7 +134,7 @@ impl CloudError {
             CloudErrorKind::AccountLimit => "Ask DigitalOcean to raise it, or delete something",
             CloudErrorKind::SizeUnavailable => "Set `fallback_sizes` in the configuration to try others",
             CloudErrorKind::Rejected => "If the message names a setting, correct it in the configuration",
-            CloudErrorKind::Unreachable => "Check the network and the API URL (`dropscale info` shows it)",
+            CloudErrorKind::Unreachable => "Check the network and the API URL, if you have set one",
             CloudErrorKind::LoginPage | CloudErrorKind::InvalidResponse => "Check the API URL and any proxy",
         };
         advice.to_owned()

@@ -54,6 +54,17 @@ impl TextTable {
         Self { flexible, optional, ..self }
     }
 
+    /// Leaves out a column.
+    #[must_use]
+    pub fn without(mut self, title: &str) -> Self {
+        if let Some(column) = self.rows[0].iter().position(|(name, _)| name == title) {
+            for row in &mut self.rows {
+                row.remove(column);
+            }
+        }
+        self
+    }
+
     /// Adds a row.
     pub fn row(&mut self, cells: Vec<Cell>) {
         self.rows.push(cells);
@@ -165,7 +176,7 @@ pub fn status(
     text.push('\n');
     text += &rules(decision, style);
     text.push('\n');
-    text += &members(observation, &decision.rules, style);
+    text += &members(observation, &decision.rules, style).render(style);
     text.push('\n');
     text += &self::decision(decision, style);
     if let Some(forecast) = decision.forecast {
@@ -277,7 +288,7 @@ fn vote(rule: &Rule) -> Cell {
 }
 
 /// Returns the table of droplets, with the metrics that are known or have a rule.
-pub fn members(observation: &Observation, rules: &[Rule], style: Style) -> String {
+pub fn members(observation: &Observation, rules: &[Rule], style: Style) -> TextTable {
     let is_shown = |metric: &Metric| {
         let has_data = observation.members.iter().any(|member| member.readings.contains_key(metric));
         metric.scope() == Scope::Droplet && (has_data || rules.iter().any(|rule| rule.metric == *metric))
@@ -315,7 +326,7 @@ pub fn members(observation: &Observation, rules: &[Rule], style: Style) -> Strin
         }
         table.row(cells);
     }
-    table.render(style)
+    table
 }
 
 fn health(member: &Member) -> Cell {

@@ -11,7 +11,7 @@ pub struct Flags {
     /// Configuration file [default: dropscale/config.toml in the configuration folder]
     #[arg(long, global = true, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Cluster to use, if several are configured
+    /// Cluster to use. Without a configuration: a load balancer, pool or tag
     #[arg(long, global = true, value_name = "NAME")]
     pub cluster: Option<String>,
     /// Whether the command can show all clusters, so that none has to be selected.

@@ -125,13 +125,13 @@ impl Timeline {
 
     /// Returns the highest value in each column of a chart that ends with the shown second. Columns are aligned to the clock, so
     /// that they keep their height while the chart moves.
-    pub fn peaks(&self, columns: u16, column_s: i64, value: impl Fn(i64) -> Option<f64>) -> Vec<Option<f64>> {
+    pub fn peaks(&self, count: u16, column_s: i64, value: impl Fn(i64) -> Option<f64>) -> Vec<Option<f64>> {
         let last = self.second.div_euclid(column_s);
         let peak = |column: i64| {
             let seconds = (column * column_s).max(self.newest - KEPT_S)..((column + 1) * column_s).min(self.second + 1);
             seconds.filter_map(&value).reduce(f64::max)
         };
-        (last + 1 - i64::from(columns)..=last).map(peak).collect()
+        (last + 1 - i64::from(count)..=last).map(peak).collect()
     }
 
     /// Returns the droplets that have a sample.

@@ -28,11 +28,11 @@ const CPU_SAMPLE: usize = 3;
 pub struct TrialReader {
     /// The start of the release and the responses before it, once they are complete.
     baseline: Option<(Timestamp, Vec<Responses>)>,
-    last: Option<(Timestamp, Subject, Trial)>,
+    last: Option<(Timestamp, Judged, Trial)>,
 }
 
 /// The release, whether it is judged, and its new droplets.
-type Subject = (u32, bool, BTreeSet<DropletId>);
+type Judged = (u32, bool, BTreeSet<DropletId>);
 
 impl TrialReader {
     /// Returns `None` without a release, and while it adds or removes droplets.

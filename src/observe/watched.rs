@@ -85,7 +85,8 @@ impl WatchedMetrics {
         Self { timing, coverage, droplets, balancers, memory, gap: None }
     }
 
-    /// Returns what is due, as far as it is allowed: first what was never read, then the oldest. `all` is the whole account.
+    /// Returns what is due, as far as it is allowed: first load balancers, then what was never read, then the oldest. `all` is the
+    /// whole account.
     pub fn due(
         &mut self,
         interest: &Interest,
@@ -101,7 +102,8 @@ impl WatchedMetrics {
             .filter(|_| !is_forbidden)
             .filter_map(|key| Some((self.window(&key, interest.range, now)?, key)))
             .collect();
-        due.sort_by_key(|(_, key)| self.coverage.get(key).map(|coverage| coverage.tried_at));
+        let is_row = |key: &SeriesKey| matches!(key, SeriesKey::Droplet(..));
+        due.sort_by_key(|(_, key)| (is_row(key), self.coverage.get(key).map(|coverage| coverage.tried_at)));
         let (count, mut requests) = (due.len(), 0.0);
         // One request for each size of droplet may be added below.
         let [for_new, for_updates] = [false, true].map(|is_update| allowance.available(usage, is_update) - 4.0);
@@ -109,7 +111,7 @@ impl WatchedMetrics {
         for (window, key) in due {
             let Some(job) = job_for(&key, window) else { continue };
             requests += job.requests();
-            if requests > if self.coverage.contains_key(&key) { for_updates } else { for_new } {
+            if requests > if is_row(&key) && self.coverage.contains_key(&key) { for_updates } else { for_new } {
                 break;
             }
             self.coverage.entry(key.clone()).or_insert(Coverage { tried_at: now, known: None }).tried_at = now;
@@ -163,7 +165,7 @@ impl WatchedMetrics {
                 }
                 // It was deleted a moment ago.
                 (Err(error), _) if !error.is_not_found() => {
-                    _ = self.gap.get_or_insert(Gap { part: Gap::METRICS, error: Some(error) })
+                    self.gap.get_or_insert(Gap { part: Gap::METRICS, error: Some(error) });
                 }
                 _ => {}
             }
@@ -191,7 +193,7 @@ impl WatchedMetrics {
                 let samples = self.balancers.entry(id.clone()).or_default();
                 match metric {
                     Metric::Errors => {
-                        samples.add_responses(Responses::read(fetched.balancer(), &[], self.timing.metrics_step))
+                        samples.add_responses(Responses::read(fetched.balancer(), &[], self.timing.metrics_step));
                     }
                     _ => samples.add_balancer(*metric, convert::load_balancer(*metric, fetched)),
                 }
@@ -228,7 +230,9 @@ impl WatchedMetrics {
         let window = self.timing.metrics_window;
         let since = resources.at.checked_sub(self.timing.metrics_silent * 2).unwrap_or(resources.at);
         let member = |id: &DropletId| {
-            let (checked, metrics_fetched_at) = (health.get(id), self.droplets.fetched_at(*id));
+            // Of a row that has long been off the screen, nothing is known any more. It is not silent.
+            let (checked, metrics_fetched_at) =
+                (health.get(id), self.droplets.fetched_at(*id).filter(|at| *at >= since));
             Some(Member {
                 health: checked.map_or(Health::Unknown, |checked| checked.health),
                 failing_since: checked.and_then(|checked| checked.failing_since),

@@ -49,7 +49,9 @@ impl Unconfigured {
     /// Finds a group by its name.
     pub async fn find_group(&self, name: &str, console: Console) -> Result<(Group, Resources), Failure> {
         let (resources, gaps) = read_account(&*self.client, &Resources::default()).await?;
-        gaps.iter().for_each(|gap| console.warn(&safe(&gap.to_string(), console.style)));
+        for gap in gaps {
+            console.warn(&safe(&gap.to_string(), console.style));
+        }
         let group = resources.find_group(name).ok_or_else(|| {
             let groups = resources.groups();
             let hint = match did_you_mean(name, groups.iter().map(|group| group.name.as_str())) {

@@ -42,7 +42,9 @@ impl Live {
         let due = if second > self.timeline.newest() { due.max(1).min(self.waiting.len()) } else { due };
         let due: Vec<LiveBatch> = self.waiting.drain(..due).collect();
         let second = due.last().map_or(second, |batch| batch.second);
-        due.into_iter().for_each(|batch| self.timeline.add(batch));
+        for batch in due {
+            self.timeline.add(batch);
+        }
         self.timeline.show(second);
         self.anomalies = find_anomalies(&self.timeline, cluster.spec.timing.boot, cluster.policy.warn_disk);
     }

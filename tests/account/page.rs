@@ -314,6 +314,7 @@ async fn an_hour_of_scrolling_beside_an_autoscaler_takes_a_third_of_the_requests
             // Drawing each state of a thousand droplets would take minutes.
             sleep(MINUTE * 2).await;
             visit.show_latest();
+            visit.screen.expect_absent("no metrics");
             visit.press(KeyCode::PageDown);
             let state = Arc::clone(&service.state.borrow());
             assert_eq!(state.clusters[0].observation.as_ref().unwrap().problems, []);
@@ -325,6 +326,9 @@ async fn an_hour_of_scrolling_beside_an_autoscaler_takes_a_third_of_the_requests
             own.len()
         );
         assert!(own.len() <= 5000 / 3 && hour < 5000 && minute <= 250 && visit.has_only_read());
-        visit.until(has_metrics).await;
+        sleep(MINUTE * 8).await;
+        visit.show_latest();
+        let screen = visit.screen.text();
+        assert!(has_metrics(&screen) && screen.contains("● healthy"), "{screen}");
     }
 }

@@ -96,8 +96,11 @@ fn watch(seed: u64, seconds: i64, totals: &Totals) -> Result<(), String> {
     let (time_is_up, end) = mpsc::channel();
     let checks = world.with(|world| {
         let end_ms = world.now_ms() + seconds * 1000;
+        let mut has_created = false;
         world.inject(move |call| {
-            if call.at_ms >= end_ms {
+            // On a busy machine, the watchers can miss all bursts of that time.
+            has_created |= call.method == "POST" && call.path == "/v2/droplets";
+            if call.at_ms >= end_ms + if has_created { 0 } else { seconds * 2000 } {
                 // Only the first of these has a receiver.
                 let _ = time_is_up.send(());
             }

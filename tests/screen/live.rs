@@ -159,7 +159,7 @@ fn each_kind_of_trouble_has_its_sentence() {
     for (trouble, sentence) in troubles {
         let screen = page(4, |story| {
             if story.name == "web001" {
-                trouble(story)
+                trouble(story);
             }
         });
         assert_eq!(first_line(&screen), sentence);
@@ -220,7 +220,7 @@ fn a_droplet_that_has_just_joined_makes_no_other_one_odd() {
 fn going_back_shows_the_programs_of_that_moment_and_loses_nothing() {
     let short_job = |story: &mut Story| {
         if story.is("web001", -70..-50) {
-            story.run("gzip", 55.0, -70)
+            story.run("gzip", 55.0, -70);
         }
     };
     let mut screen = page(3, short_job);
@@ -232,7 +232,7 @@ fn going_back_shows_the_programs_of_that_moment_and_loses_nothing() {
     let paused = screen.text();
     play(&mut screen, 1..100, |story| {
         if story.is("web002", 50..70) {
-            story.run("tar", 55.0, 50)
+            story.run("tar", 55.0, 50);
         }
     });
     assert_eq!(screen.text(), paused);

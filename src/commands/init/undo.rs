@@ -5,7 +5,7 @@ use std::fmt::Write;
 use serde_json::json;
 
 use crate::cli::{InitArgs, OutputFormat};
-use crate::cluster::{ClusterSpec, Observation, dollars, plural};
+use crate::cluster::{ClusterSpec, Observation, plural};
 use crate::commands::pause::show_dry_run;
 use crate::commands::scale::confirm;
 use crate::commands::text;
@@ -82,7 +82,7 @@ fn describe_rest(observation: &Observation, spec: &ClusterSpec) -> Vec<String> {
         observation
             .load_balancer
             .iter()
-            .map(|it| format!("  the load balancer {}: {}/mo", it.name, dollars(it.price().monthly))),
+            .map(|it| format!("  the load balancer {}: {}", it.name, text::price(Some(it.price())))),
     );
     let released = observation.release_records.iter().map(|record| record.version.image);
     let used: Vec<u64> = released

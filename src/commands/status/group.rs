@@ -39,7 +39,8 @@ pub async fn status(watched: &WatchedGroup, style: Style) -> Result<StatusOutput
     });
     let (count, cost) = (plural(observation.count(), "droplet"), text::cost(observation.cost()));
     let (name, kind) = (style.paint(Ink::Strong, &safe(&group.name, style)), safe(&group.describe(), style));
-    let mut text = format!("{name}  {count}, {cost}, {kind}\n\n{}\n", text::members(&observation, &[], style));
+    let table = text::members(&observation, &[], style).without("ROLE").render(style);
+    let mut text = format!("{name}  {count}, {cost}, {kind}\n\n{table}\n");
     for found in group_findings(&findings) {
         let (word, ink) = text::level(found.level());
         let _ = writeln!(text, "{}: {}", style.paint(ink, word), safe(&found.text(), style));

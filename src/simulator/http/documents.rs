@@ -151,7 +151,7 @@ pub fn pool_event(event: &PoolEvent) -> Value {
 
 pub fn pool_member(droplet: u64) -> Value {
     json!({
-        "droplet_id": droplet, "health_status": "healthy", "status": "active",
+        "droplet_id": droplet, "health_status": "healthy", "status": "active", "current_utilization": {},
         "created_at": "2026-01-01T00:00:00Z", "updated_at": "2026-01-01T00:00:00Z",
     })
 }

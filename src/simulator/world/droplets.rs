@@ -1,10 +1,9 @@
 //! Droplets, their images and their actions.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use jiff::Timestamp;
-
-use std::time::Duration;
 
 use super::invoice::FormerDroplet;
 use super::{Action, Flaw, POOL_TAG, World, ms};

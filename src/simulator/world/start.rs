@@ -98,7 +98,7 @@ impl World {
     fn add_neighbours(&mut self, config: &DropletsConfig) {
         let size = size::by_slug(&config.size).unwrap_or(size::SIZES[0]);
         for n in 1..=config.count {
-            let id = self.add_running_droplet(Blueprint {
+            let id = self.add_droplet(Blueprint {
                 name: if config.count == 1 { config.name.clone() } else { format!("{}-{n}", config.name) },
                 size,
                 region: self.scenario.region.clone(),
@@ -109,8 +109,10 @@ impl World {
                 is_private: false,
                 has_ipv6: false,
             });
+            let own_vcpus = Some(config.cpu * f64::from(size.vcpus));
+            self.droplets.entry(id).and_modify(|droplet| droplet.machine.own_vcpus = own_vcpus);
+            self.backdate(id);
             let Some(droplet) = self.droplets.get_mut(&id) else { continue };
-            droplet.machine.own_vcpus = Some(config.cpu * f64::from(size.vcpus));
             if n == config.count {
                 droplet.machine.fill_disk(config.disk);
             }
@@ -188,6 +190,12 @@ impl World {
     /// Adds a droplet that has been running for a long time.
     fn add_running_droplet(&mut self, blueprint: Blueprint) -> u64 {
         let id = self.add_droplet(blueprint);
+        self.backdate(id);
+        id
+    }
+
+    /// Turns a new droplet into one that has been running for as long as the scenario's past.
+    fn backdate(&mut self, id: u64) {
         let reports = self.rng.f64() >= self.scenario.metrics.silent;
         let created_at_ms = self.created_at_ms(id);
         let has_past_metrics = !self.scenario.metrics.past.is_zero();
@@ -204,7 +212,6 @@ impl World {
             droplet.agent_reports &= reports;
             droplet.change_tags(i64::MIN + 1, |_| {});
         }
-        id
     }
 
     pub(super) fn add_image(&mut self, name: &str, droplet: u64) -> u64 {

@@ -13,7 +13,9 @@ impl App {
     pub fn add_live(&mut self, batches: Vec<LiveBatch>) {
         let is_paused = self.shared.is_paused;
         self.change_live(|live, cluster| {
-            batches.into_iter().for_each(|batch| live.receive(batch));
+            for batch in batches {
+                live.receive(batch);
+            }
             if !is_paused {
                 live.show_newest(cluster);
             }

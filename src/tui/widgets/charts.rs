@@ -153,8 +153,8 @@ impl<'a> Charts<'a> {
         let highest = Plot::highest(&line).max(Plot::highest(&needed));
         // Without targets, the limits say how far the number can change. A maximum far above it would flatten the chart.
         let (min, max) = (policy.min as f64, policy.max as f64);
-        let guides =
-            if is_known { Vec::new() } else { [min, max].into_iter().filter(|it| *it <= highest * 2.0).collect() };
+        let has_limits = !is_known && policy.max > 0;
+        let guides: Vec<f64> = [min, max].into_iter().filter(|it| has_limits && *it <= highest * 2.0).collect();
         let top = round_up(guides.iter().copied().fold(highest, f64::max) + 0.5).ceil();
         let style = |_| theme.capacity;
         let compared = Some(needed.as_slice());

@@ -130,14 +130,14 @@ pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Ve
     // The numbers in the texts change, and must not change the order.
     groups.sort_by_key(|((level, _), names)| (*level, names[0]));
     let hidden = groups.len().saturating_sub(most);
-    let line = |((level, text), names): ((Reverse<Level>, String), Vec<&str>)| {
+    let describe = |((level, text), names): ((Reverse<Level>, String), Vec<&str>)| {
         let (symbol, style) = theme.level(level.0);
         Line::from(vec![
             Span::styled(format!("{symbol} {}  ", short_list(&names, |name| *name)), style).bold(),
             text.into(),
         ])
     };
-    let mut lines: Vec<Line> = groups.into_iter().take(most).map(line).collect();
+    let mut lines: Vec<Line> = groups.into_iter().take(most).map(describe).collect();
     if let Some(last) = lines.last_mut().filter(|_| hidden > 0) {
         last.push_span(Span::styled(format!("  and {hidden} more"), theme.label));
     }

@@ -78,9 +78,9 @@ impl<C: Cloud> AccountTask<C> {
         setup: AccountSetup,
         focus: Option<usize>,
     ) -> Self {
-        let published = Arc::clone(&publisher.borrow());
-        let offset = published.clusters.len();
-        let (range, now) = (published.cluster(offset).history.range, Instant::now());
+        let initial = Arc::clone(&publisher.borrow());
+        let offset = initial.clusters.len();
+        let (range, now) = (initial.cluster(offset).history.range, Instant::now());
         Self {
             cloud,
             publisher,
@@ -266,7 +266,7 @@ impl<C: Cloud> AccountTask<C> {
                 memory.pool_history = history;
             }
             Err(error) => {
-                report(self.cloud.clock().now(), Level::Info, format!("Cannot read the history of the pool: {error}"))
+                report(self.cloud.clock().now(), Level::Info, format!("Cannot read the history of the pool: {error}"));
             }
         }
     }

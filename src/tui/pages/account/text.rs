@@ -104,6 +104,7 @@ fn draw_needed(frame: &mut Frame, area: Rect, context: &Context, savings: &Savin
     let values: Vec<Option<f64>> = (0..columns).map(|column| peak(column).map(|count| *count as f64)).collect();
     let top = serving.iter().flatten().copied().fold(current, usize::max);
     graph.draw(frame.buffer_mut(), &values, top as f64, |_| theme.capacity);
-    let text = format!("Droplets with autoscaling in the last {}, from 0 to {top}", savings.period());
+    let text =
+        format!("Droplets that autoscaling would have run in the last {} (full height: {top})", savings.period());
     frame.render_widget(Line::styled(text, theme.label).right_aligned(), caption);
 }
