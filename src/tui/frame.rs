@@ -72,7 +72,12 @@ pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context) {
         badge(" PAUSED ", theme.warning);
     }
     match (context.state.read_only, context.state.dry_run, cluster.auto) {
-        _ if cluster.group.is_some() => badge(" WATCHING ", theme.label),
+        _ if cluster.group.is_some() => {
+            badge(" WATCHING ", theme.label);
+            // The configured clusters go on scaling behind this page.
+            let scaled = context.state.clusters.iter().find(|other| other.auto);
+            right.extend(scaled.map(|it| Span::styled(format!(" {} autoscales ", fit(&it.spec.name, 20)), theme.ok)));
+        }
         (_, true, _) => badge(" DRY RUN ", theme.warning),
         (true, ..) => badge(" READ-ONLY ", theme.warning),
         (.., true) if matches!(cluster.connection, ConnectionState::Failing { .. }) => {

@@ -286,13 +286,12 @@ async fn failures_are_named_and_end_by_themselves() {
 
 #[tokio::test(start_paused = true)]
 async fn with_a_configuration_the_account_is_one_key_away_and_costs_nothing_until_then() {
-    let mut visit = Visit::with(Scenario::named("shop").unwrap(), (120, 36), |world| {
-        vec![ClusterSetup { auto: false, ..autoscaler(world) }]
-    });
+    let mut visit = Visit::with(Scenario::named("shop").unwrap(), (120, 36), |world| vec![autoscaler(world)]);
     visit.expect("web005").await;
     assert!(!visit.calls().iter().any(|call| call.path.contains("autoscale")));
     visit.keys("0");
     visit.expect("load balancer of the cluster web").await;
+    visit.screen.expect("WATCHING  web autoscales");
     visit.press(KeyCode::Enter);
     visit.screen.expect("u scale up");
     visit.keys("0G");
