@@ -18,7 +18,7 @@ use super::{
 pub struct Resources {
     /// The time, by the server's clock.
     pub at: Timestamp,
-    /// All droplets, whoever created them.
+    /// All droplets, including those that dropscale does not manage.
     pub droplets: BTreeMap<DropletId, Droplet>,
     /// Empty if the token may not read them.
     pub balancers: Vec<LoadBalancer>,
@@ -29,7 +29,7 @@ pub struct Resources {
 /// What the droplets of a group have in common, in the order of the account page.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GroupId {
-    /// Only the account. This group has all droplets.
+    /// They are in the same account. This group has all droplets.
     Account,
     /// They are behind this load balancer.
     LoadBalancer(LoadBalancerId),
@@ -96,7 +96,7 @@ impl Resources {
         groups
     }
 
-    /// Returns a group as it is now. It has no members if it no longer exists.
+    /// Returns the group with this ID. A deleted group has no members.
     #[must_use]
     pub fn group(&self, id: &GroupId) -> Group {
         let listed =

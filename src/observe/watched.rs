@@ -230,7 +230,7 @@ impl WatchedMetrics {
         let window = self.timing.metrics_window;
         let since = resources.at.checked_sub(self.timing.metrics_silent * 2).unwrap_or(resources.at);
         let member = |id: &DropletId| {
-            // Of a row that has long been off the screen, nothing is known any more. It is not silent.
+            // A droplet that has been off the screen for a long time counts as unread, not as silent.
             let (checked, metrics_fetched_at) =
                 (health.get(id), self.droplets.fetched_at(*id).filter(|at| *at >= since));
             Some(Member {

@@ -1,4 +1,4 @@
-//! Removes the tags that dropscale keeps for a cluster, so that it is no longer managed. Nothing else is changed.
+//! Removes the tags that dropscale keeps for a cluster, for `init --undo`. It changes nothing else.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

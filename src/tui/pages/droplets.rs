@@ -11,7 +11,7 @@ use crate::tui::overlays::{Filter, choose_columns, choose_sorting};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{DropletTable, PanelGrid, RowSelection, droplet_records};
 
-/// Droplets, one of which is selected.
+/// The list of droplets, with its selection.
 #[derive(Default)]
 pub struct DropletsPage {
     selection: RowSelection,
