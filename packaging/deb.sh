@@ -1,12 +1,10 @@
 #!/usr/bin/env bash
-# Builds the Debian package in target/debian.
+# Runs build.sh and copies the Debian package to target/debian, where existing scripts expect it.
 set -euo pipefail
-command -v cargo-deb > /dev/null || { echo 'error: run `cargo install cargo-deb` first' >&2; exit 1; }
+command -v dpkg-deb > /dev/null || { echo 'error: dpkg-deb is missing. Install dpkg.' >&2; exit 1; }
 cd "$(dirname "$0")/.."
-cargo build --profile dist --locked
-mkdir -p target/package
-target/dist/dropscale man > target/package/dropscale.1
-for shell in bash zsh fish; do
-  target/dist/dropscale completions "$shell" > "target/package/completions.$shell"
-done
-cargo deb --profile dist --no-build --locked
+package=$(packaging/build.sh | grep '\.deb$')
+folder=${CARGO_TARGET_DIR:-target}/debian
+mkdir -p "$folder"
+cp "$package" "$folder"
+echo "$folder/${package##*/}"
