@@ -1,0 +1,14 @@
+# shellcheck shell=bash
+# Sourced before tests run.
+
+# The tests of ssh, run, logs, top and releases start real servers. On Debian and Ubuntu they must not be skipped.
+if [ -f /etc/debian_version ]; then
+  if [ ! -x /usr/sbin/sshd ] || [ ! -x /usr/sbin/haproxy ] || ! hash gawk mawk busybox free 2> /dev/null; then
+    .ci/apt-install openssh-server haproxy gawk mawk busybox procps
+  fi
+  [ "$(id -u)" != 0 ] || mkdir -p /run/sshd
+  export DROPSCALE_TEST_SSHD=1 DROPSCALE_TEST_HAPROXY=1
+fi
+
+# Many tests wait more than they work.
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((3 * $(getconf _NPROCESSORS_ONLN)))}
