@@ -1,0 +1,27 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "23 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  check:
+    strategy:
+      fail-fast: false
+      matrix:
+        script:
+          - .ci/nightly seeds
+          - .ci/nightly long
+          # Advisories appear without a change on our side.
+          - .ci/deny advisories
+    name: ${{ matrix.script }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+      - run: .ci/install-rust stable
+      - run: ${{ matrix.script }}
