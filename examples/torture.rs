@@ -1,12 +1,12 @@
-//! Runs many random trials of the scaling code, or shows one step by step.
+//! Runs many random runs of the scaling code, or shows one step by step.
 //!
 //! `cargo run --profile dist --example torture -- --seeds 100000`
 //! `cargo run --profile dist --example torture -- --seed 42`
 
 #![expect(clippy::unwrap_used, reason = "it is a test that runs for longer")]
 
-#[path = "../tests/torture/trial/mod.rs"]
-mod trial;
+#[path = "../tests/torture/run/mod.rs"]
+mod run;
 
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
@@ -15,12 +15,12 @@ use std::thread;
 use std::time::Instant;
 
 use clap::Parser;
-use trial::Tally;
+use run::Tally;
 
 /// How often the progress is printed, in seeds.
 const TOLD_EVERY: u64 = 10_000;
 
-/// Runs random trials of the scaling code.
+/// Runs random runs of the scaling code.
 #[derive(Debug, Parser)]
 struct Arguments {
     /// How many seeds to try.
@@ -46,8 +46,8 @@ fn main() -> ExitCode {
 }
 
 fn one(seed: u64) -> ExitCode {
-    println!("{}", trial::describe(seed));
-    match trial::run(seed, true) {
+    println!("{}", run::describe(seed));
+    match run::start(seed, true) {
         Ok(tally) => {
             println!("{tally:#?}");
             ExitCode::SUCCESS
@@ -70,7 +70,7 @@ fn many(arguments: &Arguments) -> ExitCode {
             if number >= arguments.seeds {
                 return sum;
             }
-            match trial::run(arguments.from + number, false) {
+            match run::start(arguments.from + number, false) {
                 Ok(tally) => sum = sum.and(tally),
                 Err(found) if broken.fetch_add(1, Ordering::Relaxed) < arguments.show => println!("{found}\n"),
                 Err(found) => println!("seed {}: {}\n", found.seed, found.what),

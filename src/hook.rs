@@ -44,15 +44,13 @@ mod tests {
     use std::fs::File;
     use std::io::{BufRead, BufReader, read_to_string};
 
-    use rustix::fs::{CWD, Mode, mkfifoat};
-
     use super::*;
 
     #[tokio::test]
     async fn a_command_that_hangs_is_killed_with_its_children() {
         let folder = tempfile::tempdir().unwrap();
         let pipe = folder.path().join("pipe");
-        mkfifoat(CWD, &pipe, Mode::RWXU).unwrap();
+        assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
         let script = format!("exec >{}; echo running; (sleep 5; echo too late) & wait", pipe.display());
         let words = ["/bin/sh", "-c", &script].map(str::to_owned);
         let started = tokio::task::spawn_blocking(move || {

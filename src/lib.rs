@@ -1,20 +1,20 @@
 //! `dropscale` monitors and autoscales a cluster of DigitalOcean Droplets from the terminal.
 //!
-//! The library contains all code; `main.rs` only starts it. Modules import only those below them: `keymap`, `glossary`,
-//! `cluster`, `column`, `policy` and `trace` are at the bottom, then `cloud`, `observe`, `scaling` and `backtest`, `journal`, `worker`,
-//! and on top `tui`, `commands`, `cli` and the binary. `docs/architecture.md` explains the modules and their limits.
+//! The library contains all code; `main.rs` only starts it. It is there for the program and its tests, and for tools that reuse the
+//! scaling rule ([`policy`]) or the simulated cloud ([`simulator`]). `docs/architecture.md` explains the modules and their order.
 
 #[cfg(not(unix))]
 compile_error!("dropscale only runs on Linux and macOS");
 
 pub mod backtest;
-pub mod cli;
+
 pub mod cloud;
 pub mod cluster;
 mod column;
 pub mod commands;
 pub mod config;
 pub mod doctor;
+pub mod findings;
 pub mod glossary;
 mod hook;
 mod input;
@@ -38,3 +38,6 @@ pub mod trace;
 pub mod tui;
 pub mod worker;
 mod zone;
+
+#[doc(hidden)]
+pub use commands as cli;

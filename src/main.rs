@@ -3,8 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Parser;
-use dropscale::cli::Cli;
-use dropscale::commands;
+use dropscale::commands::{self, Cli};
 
 fn main() -> ExitCode {
     commands::complete();

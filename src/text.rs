@@ -2,6 +2,7 @@
 //! characters could reorder the surrounding text.
 
 use std::borrow::Cow;
+
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// Removes control and invisible characters. Tabs and line ends become spaces, so that words stay apart.
@@ -136,6 +137,13 @@ pub fn add_flags(message: &str, flags: &str) -> String {
         if is_command { format!("{own}{flags}{remote}") } else { part.to_owned() }
     };
     message.split('`').enumerate().map(complete).collect::<Vec<_>>().join("`")
+}
+
+/// Returns true if the locale uses UTF-8. Without a locale, as in a container, most terminals use it anyway.
+pub fn is_utf8(variable: impl Fn(&str) -> Option<String>) -> bool {
+    let set = |name| variable(name).filter(|value| !value.is_empty());
+    let locale = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(set);
+    locale.is_none_or(|locale| locale.to_ascii_lowercase().replace('-', "").contains("utf8"))
 }
 
 #[cfg(test)]

@@ -83,7 +83,7 @@ fn no_two_types_have_the_same_name() {
 
 #[test]
 fn the_pure_modules_have_no_clock_and_no_io() {
-    for module in ["cluster", "policy", "release", "backtest"] {
+    for module in ["cluster", "policy", "release", "findings", "backtest"] {
         for (path, text) in sources(&root().join("src").join(module)) {
             for word in ["Timestamp::now", "Instant", "SystemTime", "tokio", "std::fs", "reqwest"] {
                 assert!(!text.contains(word), "{} has {word}", path.display());
@@ -93,31 +93,18 @@ fn the_pure_modules_have_no_clock_and_no_io() {
 }
 
 /// All code there is.
-fn code() -> String {
+pub fn code() -> String {
     ["src", "tests"].iter().flat_map(|folder| sources(&root().join(folder))).map(|(_, text)| text).collect()
 }
 
 #[test]
-fn each_test_that_the_page_names_for_the_terminal_exists() {
-    let page = fs::read_to_string(root().join("docs/architecture.md")).unwrap();
-    let section = page.split("## ").find(|section| section.starts_with("The terminal\n")).unwrap();
-    let cells = section.lines().filter_map(|line| line.strip_prefix("| ")?.strip_suffix(" |")?.rsplit_once(" | "));
-    let names: Vec<&str> = cells.flat_map(|(_, names)| names.split('`').skip(1).step_by(2)).collect();
-    assert!(names.len() > 8, "{names:?}");
-    let code = code();
-    for name in names {
-        assert!(code.contains(&format!("fn {name}(")), "there is no test {name}");
-    }
-}
-
-#[test]
 fn each_fault_of_the_replaced_function_has_a_test_or_a_reason() {
-    let page = fs::read_to_string(root().join("docs/architecture.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/scale-go.md")).unwrap();
     let code = code();
     for number in 1..=41 {
         let start = format!("| {number} | ");
         let line = page.lines().find(|line| line.starts_with(&start)).unwrap_or_else(|| {
-            unreachable!("fault {number} is missing in docs/architecture.md");
+            unreachable!("fault {number} is missing in docs/scale-go.md");
         });
         let shown_by = line.trim_end_matches('|').rsplit('|').next().unwrap();
         let names: Vec<&str> = shown_by.split('`').skip(1).step_by(2).filter(|n| n.contains('_')).collect();

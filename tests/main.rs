@@ -1,31 +1,24 @@
-//! All integration tests, in one binary: each further one would link the whole crate again.
+//! All integration tests, in one binary: each further one would link the whole crate again. Folders mirror `src`. `account`,
+//! `kill`, `released` and `torture` test the whole program.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
 mod account;
-mod adopt;
 mod architecture;
 mod backtest;
-mod cli;
-mod cli_cloud;
-mod cli_habits;
-mod client;
+mod cloud;
+mod commands;
 mod config;
-mod config_token;
 mod docs;
 mod doctor;
-mod init;
 mod journal;
 mod kill;
-mod large;
 mod logs;
 mod observe;
 mod policy;
-mod rehearse;
 mod release;
 mod released;
 mod scaling;
-mod screen;
 mod service;
 mod setup;
 mod simulated_api;

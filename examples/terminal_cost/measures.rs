@@ -1,8 +1,7 @@
 //! The measurements.
 
-use std::io;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use crate::process;
 use crate::program::{Chunk, Program, Size};

@@ -1,8 +1,7 @@
 //! CPU time and memory of a process.
 
-use std::fs;
-use std::io;
 use std::time::Duration;
+use std::{fs, io};
 
 /// The unit of `/proc/PID/stat`.
 const TICK: Duration = Duration::from_millis(10);

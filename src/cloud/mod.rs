@@ -4,26 +4,27 @@
 mod clock;
 pub mod digitalocean;
 mod error;
+mod recent_requests;
 mod request;
-mod request_log;
 mod types;
 
 use std::future::Future;
 use std::time::Duration;
 
+pub use clock::{Clock, ServerClock, SystemClock, WrongClock};
+pub use error::{CloudError, CloudErrorKind};
+#[doc(hidden)]
+pub use recent_requests::RecentRequests as RequestLog;
+pub use recent_requests::{RecentRequests, SentRequest};
+pub use request::ApiRequest;
 use tokio::time::{Instant, sleep};
+pub use types::{
+    Account, ActionId, ActionStatus, DropletAction, NewDroplet, NewLoadBalancer, SshKey, TagSummary, Usage, Window,
+};
 
 use crate::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId,
     LoadBalancerSeries, Pool, PoolEvent, Size,
-};
-
-pub use clock::{Clock, ServerClock, SystemClock, WrongClock};
-pub use error::{CloudError, CloudErrorKind};
-pub use request::ApiRequest;
-pub use request_log::{RequestLog, SentRequest};
-pub use types::{
-    Account, ActionId, ActionStatus, DropletAction, NewDroplet, NewLoadBalancer, SshKey, TagSummary, Usage, Window,
 };
 
 /// The environment variables that may contain the API token, in order of precedence. Other programs must not get them.
@@ -42,7 +43,7 @@ pub type Result<T> = std::result::Result<T, CloudError>;
 pub trait Cloud: Send + Sync + 'static {
     /// Returns another handle to the same account. The log gets the requests that are sent with it.
     #[must_use]
-    fn with_log(&self, log: &RequestLog) -> Self
+    fn with_log(&self, log: &RecentRequests) -> Self
     where
         Self: Sized;
 

@@ -106,7 +106,7 @@ impl Backoff {
         format!("dropscale:backoff:{prefix}:{}:{}:{}", self.until.as_second(), self.failures, self.class.word())
     }
 
-    /// Returns true if it ends later than the longest backoff can, give or take the difference of two clocks. The first release
+    /// Returns true if it ends later than the longest backoff can, give or take the difference of two clocks. Version `2f7c62e`
     /// waited for up to an hour.
     #[must_use]
     pub fn ends_too_late(&self, now: Timestamp, longest: Duration) -> bool {

@@ -1,4 +1,4 @@
-//! Tags of the first release. It recognised clones by their names, so its clones have no ownership tag. The tags of its unfinished
+//! Tags of version `2f7c62e`. It recognised clones by their names, so its clones have no ownership tag. The tags of its unfinished
 //! operations prove that a clone is ours: only dropscale writes them, and only to clones.
 
 use super::{ClusterSpec, Droplet, Nonce, OperationTag, clone_number, owning_cluster};
@@ -12,19 +12,19 @@ pub fn leaving_tag(cluster_tag: &str) -> String {
     format!("{LEAVING}{cluster_tag}")
 }
 
-/// Returns true if an operation of the first release adds or removes this droplet. The tags of later releases have longer nonces: if
+/// Returns true if an operation of version `2f7c62e` adds or removes this droplet. The tags of later releases have longer nonces: if
 /// their clones have no ownership tag, a person has disowned them.
 fn is_in_operation(droplet: &Droplet) -> bool {
     droplet.draining().or_else(|| droplet.pending()).is_some_and(|operation| operation.nonce.is_of_operation())
 }
 
-/// Returns true if the droplet may have tags that only the first release writes.
+/// Returns true if the droplet may have tags that only version `2f7c62e` writes.
 #[must_use]
 pub fn is_marked(droplet: &Droplet) -> bool {
     is_in_operation(droplet) || droplet.tags.iter().any(|tag| tag.starts_with(LEAVING))
 }
 
-/// Returns the tags that a clone lacks because an operation of the first release is unfinished. With them, it looks as if a later
+/// Returns the tags that a clone lacks because an operation of version `2f7c62e` is unfinished. With them, it looks as if a later
 /// release had worked on it. Empty for all other droplets.
 #[must_use]
 pub fn missing_tags(droplet: &Droplet, spec: &ClusterSpec) -> Vec<String> {

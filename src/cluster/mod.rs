@@ -13,7 +13,6 @@ pub mod legacy;
 mod limits;
 mod load;
 mod load_balancer;
-mod log;
 mod lost;
 mod metric;
 mod name;
@@ -25,6 +24,7 @@ mod problem;
 mod record;
 mod release;
 mod responses;
+mod scalings;
 mod series;
 mod spec;
 mod tag;
@@ -43,7 +43,6 @@ pub use group::{Group, GroupId, Manager, Resources};
 pub use limits::TemporaryLimits;
 pub use load::{Estimate, LoadSample};
 pub use load_balancer::{Health, HealthCheck, LoadBalancer, LoadBalancerId, MAX_MEMBERS_BY_ID, Membership};
-pub use log::{LogEntry, LoggedReason};
 pub use lost::LostTags;
 pub use metric::{Busy, DropletSeries, LoadBalancerSeries, Metric, Projection, Scope, Source, Unit};
 pub use name::{PrefixError, check_prefix, clone_number, free_clone_names};
@@ -59,6 +58,9 @@ pub use release::{
 };
 pub use responses::Responses;
 pub(crate) use responses::{last, quantile};
+pub use scalings::{RecordedReason, ScalingRecord};
+#[doc(hidden)]
+pub use scalings::{RecordedReason as LoggedReason, ScalingRecord as LogEntry};
 pub use series::{LabelledSeries, Sample, Series};
 pub use spec::{CloneSpec, ClusterSpec, LogSource, Timing};
 pub use tag::{

@@ -23,8 +23,8 @@
 //!
 //! Versions can manage a cluster together as long as they understand each other's tags. A version changes nothing while it sees a
 //! `dropscale:` tag that it cannot read. So a later version that locks or operates differently must use new forms of tags,
-//! and must still respect those above. [`super::legacy`] has the tags that only the first release wrote. It reads a lock only if
-//! hexadecimal digits follow the time, so the host's name is written as such. The second release separated the host by `:`.
+//! and must still respect those above. [`super::legacy`] has the tags that only version `2f7c62e` wrote. It reads a lock only if
+//! hexadecimal digits follow the time, so the host's name is written as such. Version `b6bcf51` separated the host by `:`.
 
 use std::fmt;
 use std::time::Duration;
@@ -34,10 +34,10 @@ use serde::Serialize;
 
 use super::legacy::LEAVING;
 use super::limits::TemporaryLimits;
-use super::log::LOG;
 use super::presence::SEEN;
 use super::record::RECORD;
 use super::release::{REPLACES, RETIRED_TAG, parse_releasing};
+use super::scalings::LOG;
 use super::{Backoff, DropletId, elapsed};
 
 /// The most characters that DigitalOcean accepts in a tag.
@@ -339,7 +339,7 @@ impl OperationTag {
         format!("dropscale:pending:{}:{}", self.at.as_second(), self.nonce)
     }
 
-    /// The tag of a clone whose creation takes longer than an operation waits. The first release would remove such a clone unless it
+    /// The tag of a clone whose creation takes longer than an operation waits. Version `2f7c62e` would remove such a clone unless it
     /// is protected, and the second one does nothing while it sees this tag.
     #[must_use]
     pub fn adding(&self) -> String {

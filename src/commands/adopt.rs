@@ -3,20 +3,32 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
+use clap::Args;
 use serde_json::{Value, json};
 
 use super::find::find_member;
 use super::scale::confirm;
 use super::text::{self, TextTable, plain};
-use crate::cli::{AdoptArgs, OutputFormat};
 use crate::cloud::{ApiRequest, Cloud};
 use crate::cluster::{ClusterSpec, Droplet, Member, Observation, Role, clone_number, elapsed, format_duration, plural};
 use crate::policy::Refusal;
 use crate::program::console::{Console, Ink, Style, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::json::planned;
+use crate::program::options::OutputFormat;
 use crate::program::session::Session;
 use crate::scaling::{AdoptError, adopt, check_adoptable, operation_tags};
+
+/// The arguments of `adopt`.
+#[derive(Debug, Clone, Default, Args)]
+pub struct AdoptArgs {
+    /// Names or IDs of droplets in the cluster [default: all that look like clones]
+    #[arg(value_name = "NAME|ID")]
+    pub names: Vec<String>,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+}
 
 /// A droplet, and whether it was adopted.
 type Adoption<'a> = (&'a Droplet, Result<(), Failure>);

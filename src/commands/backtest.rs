@@ -2,9 +2,10 @@
 
 use std::fmt::Write;
 use std::fs::File;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::Args;
 use jiff::Timestamp;
 
 use super::text::{TextTable, plain};
@@ -12,16 +13,48 @@ use crate::backtest::replay::{self, Droplets};
 use crate::backtest::report::{BacktestInput, CapacityOrigin, LEARNING_PERIOD, Report, assumed_capacity};
 use crate::backtest::savings::{assumed_policy, mean_price};
 use crate::backtest::{ReplayOutcome, Traffic, chart};
-use crate::cli::{BacktestArgs, Global};
 use crate::cluster::{Metric, Observation, Price, Sample, Series, format_duration, plural};
 use crate::config::{self, Environment};
 use crate::observe::{PastTraffic, read_past_traffic};
 use crate::policy::{ForecastMode, Policy, Refusal};
 use crate::program::console::{Console, Ink, Style, safe};
 use crate::program::exit::{Exit, Failure};
+use crate::program::options::Global;
 use crate::program::session::Session;
 use crate::program::subject::{Subject, with_subject};
 use crate::trace::{self, Trace, TraceOptions, TraceUnit};
+
+/// The arguments of `backtest`.
+#[derive(Debug, Clone, Args)]
+pub struct BacktestArgs {
+    /// How many days of traffic to use
+    #[arg(long, value_name = "NUMBER", default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..=90))]
+    pub days: u32,
+    /// CPU targets to compare, in percent
+    #[arg(long, value_name = "PERCENT", default_value = "50,60,70", value_delimiter = ',', value_parser = percent)]
+    pub targets: Vec<f64>,
+    /// File with past requests to use instead of the cluster's own traffic: CSV, JSON or an access log
+    #[arg(long, value_name = "FILE")]
+    pub trace: Option<PathBuf>,
+    /// How to read the file.
+    #[command(flatten)]
+    pub trace_options: TraceOptions,
+    /// Requests per second that keep one droplet fully busy [default: measured]
+    #[arg(long, value_name = "NUMBER", value_parser = positive)]
+    pub capacity: Option<f64>,
+}
+
+fn percent(text: &str) -> Result<f64, String> {
+    positive(text)
+        .ok()
+        .filter(|value| (1.0..=100.0).contains(value))
+        .ok_or_else(|| "expected a number from 1 to 100".to_owned())
+}
+
+fn positive(text: &str) -> Result<f64, String> {
+    let value = text.trim().parse().ok().filter(|value: &f64| value.is_finite() && *value >= 0.01);
+    value.ok_or_else(|| "expected a positive number".to_owned())
+}
 
 const DAY: Duration = Duration::from_secs(86_400);
 

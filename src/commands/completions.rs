@@ -9,10 +9,10 @@ use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell}
 use tokio::time::timeout;
 
 use super::find::UNHEALTHY;
-use crate::cli::Cli;
 use crate::cloud::Cloud;
 use crate::cloud::digitalocean::{Client, ClientOptions};
 use crate::cluster::Role;
+use crate::commands::Cli;
 use crate::config::{self, Environment, Flags};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};

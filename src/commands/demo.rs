@@ -3,21 +3,33 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use clap::Args;
 use secrecy::SecretString;
 use tokio::sync::{mpsc, watch};
 
 use super::{interface, simulate};
-use crate::cli::{DemoArgs, Global};
 use crate::cloud::SystemClock;
 use crate::cloud::digitalocean::{ApiUrl, Client, ClientOptions};
 use crate::cluster::{ClusterSpec, DropletId, Image, Timing};
 use crate::config::{self, Environment};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
+use crate::program::options::Global;
 use crate::program::session::random_nonces;
 use crate::simulator::{self, Flaw, Scenario, SharedWorld, World, http};
 use crate::tui::{DemoVersions, Options};
 use crate::worker::{AccountSetup, ClusterSetup, DemoCommand, Setup};
+
+/// The arguments of `demo`.
+#[derive(Debug, Clone, Args)]
+pub struct DemoArgs {
+    /// Name of a scenario, or a scenario file
+    #[arg(long, value_name = "NAME|FILE", default_value = "shop")]
+    pub scenario: String,
+    /// Random seed. The same seed repeats the same run
+    #[arg(long, value_name = "NUMBER", default_value_t = 1)]
+    pub seed: u64,
+}
 
 /// The history that is shown. The load of the demo changes every minute or two.
 const RANGE: Duration = Duration::from_secs(15 * 60);

@@ -1,10 +1,10 @@
 //! `deploy`: releases a new version to all clones, and waits until that has ended. Any machine that scales the cluster continues if this
 //! one stops.
 
+use clap::Args;
 use serde_json::json;
 
 use super::scale::{CONFIRMED, Preview, reporter};
-use crate::cli::DeployArgs;
 use crate::cloud::ApiRequest;
 use crate::cluster::{Droplet, Image, Observation};
 use crate::observe::find_image;
@@ -19,6 +19,32 @@ use crate::scaling::{Change, OperationKind, Plan};
 use crate::setup::{Builder, SNAPSHOT_TIME, SetupError, unused_name};
 use crate::text::capitalize;
 use crate::worker::{ReleaseEnd, ReleaseError};
+
+/// The arguments of `deploy`.
+#[derive(Debug, Clone, Default, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags")]
+pub struct DeployArgs {
+    /// Name or ID of the snapshot [default: a new one of the base droplet]
+    pub snapshot: Option<String>,
+    /// Size of the droplets, such as s-2vcpu-4gb [default: as before]
+    #[arg(long, value_name = "SIZE")]
+    pub size: Option<String>,
+    /// Allow one droplet more than the maximum while clones are replaced
+    #[arg(long)]
+    pub extra: bool,
+    /// If the base droplet runs another version, let a clone take its place
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub retire_base: Option<bool>,
+    /// Refuse a version whose responses cannot be checked
+    #[arg(long)]
+    pub strict: bool,
+    /// Go back to the previous version
+    #[arg(long, conflicts_with_all = ["snapshot", "size"])]
+    pub undo: bool,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+}
 
 /// Runs the command.
 pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Result<Exit, Failure> {

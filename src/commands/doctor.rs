@@ -3,22 +3,37 @@
 use std::fmt::Write;
 use std::time::Duration;
 
+use clap::Args;
 use serde_json::{Value, json};
 
-use super::rehearse;
 use super::scale::{Operator, confirm, result};
-use super::text;
-use crate::cli::{DoctorArgs, OutputFormat};
+use super::{rehearse, text};
 use crate::cloud::{Cloud, CloudErrorKind};
 use crate::cluster::plural;
 use crate::config::Origin;
 use crate::doctor::{Diagnosis, Facts, MissingScopes, Program, Topic, diagnose};
+use crate::findings::Level;
 use crate::policy::Refusal;
 use crate::program::console::{Console, Style, safe};
 use crate::program::exit::{Exit, Failure};
+use crate::program::options::OutputFormat;
 use crate::program::session::Session;
-use crate::scaling::{Change, Level, Operation, OperationState, expired_tags, has_unfinished};
+use crate::scaling::{Change, Operation, OperationState, expired_tags, has_unfinished};
 use crate::worker::Evaluation;
+
+/// The arguments of `doctor`.
+#[derive(Debug, Clone, Default, Args)]
+pub struct DoctorArgs {
+    /// Finish or undo interrupted operations and delete expired tags
+    #[arg(long, group = "change")]
+    pub fix: bool,
+    /// Add a clone and remove it again, to measure how long that takes in your account
+    #[arg(long, group = "change")]
+    pub rehearse: bool,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long, requires = "change")]
+    pub yes: bool,
+}
 
 /// Runs the command.
 pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Result<Exit, Failure> {

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clap::Args;
 use futures::future;
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -14,17 +15,34 @@ use tokio::time::{sleep, timeout};
 
 use super::find::find_start;
 use super::text::{Cell, TextTable, plain};
-use crate::cli::{Global, HistoryArgs, OutputFormat};
 use crate::cloud::digitalocean::{Client, ClientOptions};
 use crate::cloud::{ActionStatus, Cloud, CloudError, CloudErrorKind, DropletAction};
-use crate::cluster::{DropletId, LogEntry, ReleaseRecord, elapsed, format_duration, plural};
-use crate::config::{self, Config, Environment};
+use crate::cluster::{DropletId, ReleaseRecord, ScalingRecord, elapsed, format_duration, plural};
+use crate::config::{self, Config, Environment, Moment};
 use crate::journal::{self, Record, RecordKind, Tail};
 use crate::observe::{MetricSelection, Observer};
 use crate::program::console::{Console, Ink, Style, safe};
 use crate::program::exit::{Exit, Failure};
+use crate::program::options::{Global, OutputFormat};
 use crate::release::PastRelease;
 use crate::scaling::OperationKind;
+
+/// The arguments of `history`.
+#[derive(Debug, Clone, Default, Args)]
+pub struct HistoryArgs {
+    /// Only show this period, such as 24h, 7d or 2026-11-28
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse_past)]
+    pub since: Option<Moment>,
+    /// Only show the latest entries
+    #[arg(long, value_name = "NUMBER")]
+    pub limit: Option<usize>,
+    /// Show each step of an operation
+    #[arg(long)]
+    pub details: bool,
+    /// Continue with new steps that are recorded on this machine
+    #[arg(short, long)]
+    pub follow: bool,
+}
 
 /// The timeout for each part that is read from the cloud.
 const CLOUD_TIMEOUT: Duration = Duration::from_secs(15);
@@ -44,7 +62,7 @@ struct CloudHistory {
     droplets: HashMap<DropletId, String>,
     actions: Vec<DropletAction>,
     /// The cluster's log.
-    log: Vec<LogEntry>,
+    log: Vec<ScalingRecord>,
     releases: Vec<PastRelease>,
 }
 
@@ -55,7 +73,7 @@ enum HistoryEntry {
     /// An action on a droplet, and the droplet's name.
     Action(DropletAction, String),
     /// A scaling that the journal does not know.
-    Scaling(LogEntry),
+    Scaling(ScalingRecord),
     Release(Box<PastRelease>),
 }
 
@@ -209,7 +227,7 @@ async fn read_cloud(
             .map(|droplet| (droplet.id, droplet.name))
             .collect(),
         actions: or_nothing(actions, "no actions on droplets", console),
-        log: LogEntry::parse_all(&spec.clone_prefix, tags.iter().map(|tag| tag.name.as_str())),
+        log: ScalingRecord::parse_all(&spec.clone_prefix, tags.iter().map(|tag| tag.name.as_str())),
         releases: or_nothing(releases, "no releases", console),
     })
 }
@@ -235,7 +253,7 @@ fn merge(records: Vec<Record>, cloud: CloudHistory) -> Vec<HistoryEntry> {
         Some(HistoryEntry::Action(action, name))
     };
     let mut entries: Vec<HistoryEntry> = cloud.actions.into_iter().filter_map(action).collect();
-    let is_recorded = |entry: &LogEntry| {
+    let is_recorded = |entry: &ScalingRecord| {
         let started = records.iter().rfind(|record| record.at.as_second() <= entry.at.as_second());
         started.is_some_and(|record| record.operation.is_some() && record.event != RecordKind::Ended)
     };
@@ -371,7 +389,7 @@ fn step(record: &Record, style: Style) -> Vec<Cell> {
     vec![time(record.at), cell(kind), cell(name), (safe(&result, style), ink), cell(reason), cell(who)]
 }
 
-fn scaling_row(entry: &LogEntry, style: Style) -> Vec<Cell> {
+fn scaling_row(entry: &ScalingRecord, style: Style) -> Vec<Cell> {
     let kind = if entry.to > entry.from { "up" } else { "down" };
     let (counts, reason) = (format!("{} → {}", entry.from, entry.to), entry.reason.to_string());
     let cells = [kind, "", &counts, &reason, &entry.host].map(|text| plain(safe(text, style)));

@@ -1,11 +1,11 @@
 //! `info`: shows the configuration, the origin of each value, and the cloud resources that it refers to.
 
 use super::text;
-use crate::cli::OutputFormat;
 use crate::cloud::Cloud;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::json;
+use crate::program::options::OutputFormat;
 use crate::program::session::Session;
 
 /// Shows the configuration, even if the API cannot be reached.

@@ -9,13 +9,13 @@ use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-use crate::cli::{ColorChoice, Global};
 use crate::cloud::Cloud;
 use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, current_value};
 use crate::program::cluster_flags::ClusterFlags;
 use crate::program::config_watch::{ConfigWatch, keep_identity};
 use crate::program::console::{Console, Style, safe};
 use crate::program::exit::{Exit, Failure};
+use crate::program::options::{ColorChoice, Global};
 use crate::program::session::{Session, random_nonces, shut_down};
 use crate::program::subject::Unconfigured;
 use crate::program::unfinished::unfinished;
@@ -260,7 +260,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::cli::Cli;
+    use crate::commands::Cli;
 
     #[test]
     fn themes_are_found_by_name_and_by_path() {

@@ -2,21 +2,38 @@
 
 use std::fmt::Write;
 
+use clap::Args;
 use serde_json::json;
 
 use super::pause::report;
 use super::scale::{CONFIRMED, Operator, Preview, exit_code, result};
 use super::text::next_limits;
-use crate::cli::LimitsArgs;
 use crate::cloud::Cloud;
 use crate::cluster::{Observation, TemporaryLimits};
+use crate::config::Moment;
 use crate::policy::Limits;
-use crate::program::Stream;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
-use crate::program::json;
 use crate::program::session::Session;
+use crate::program::{Stream, json};
 use crate::scaling::{Change, Operation};
+
+/// The arguments of `limits`.
+#[derive(Debug, Clone, Default, Args)]
+pub struct LimitsArgs {
+    /// The minimum number of healthy droplets [default: as before]
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1000), requires = "until")]
+    pub min: Option<u16>,
+    /// The maximum number of droplets [default: as before]
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1000), requires = "until")]
+    pub max: Option<u16>,
+    /// When they end: a date such as "2026-11-28 06:00", or a duration such as 12h
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
+    pub until: Option<Moment>,
+    /// End them now
+    #[arg(long, conflicts_with_all = ["min", "max", "until"])]
+    pub end: bool,
+}
 
 /// Runs the command.
 pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Result<Exit, Failure> {

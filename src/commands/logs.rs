@@ -4,18 +4,46 @@ use std::collections::BTreeSet;
 use std::pin::pin;
 use std::sync::Arc;
 
+use clap::Args;
 use futures::stream::{self, StreamExt};
 use jiff::Timestamp;
 use serde_json::json;
 
 use super::find::{DropletChoice, find_start, refreshes};
-use crate::cli::{LogsArgs, OutputFormat};
 use crate::cluster::{Droplet, DropletId, LogSource, Outliers};
+use crate::config::Moment;
 use crate::logs::{Collector, LogBatch, LogEnd, LogLine, LogNotice, LogQuery, MAX_DROPLETS, Severity};
 use crate::policy::Refusal;
 use crate::program::console::{Console, Ink};
 use crate::program::exit::{Exit, Failure};
+use crate::program::options::OutputFormat;
 use crate::program::subject::Subject;
+
+/// The arguments of `logs`.
+#[derive(Debug, Clone, Args)]
+pub struct LogsArgs {
+    /// Continue with new lines and new droplets
+    #[arg(short, long)]
+    pub follow: bool,
+    /// How far to go back, such as 2h, 18:00 or "2026-11-28 06:00"
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = Moment::parse_past)]
+    pub since: Moment,
+    /// Only show lines with this text, in upper or lower case
+    #[arg(long, value_name = "TEXT")]
+    pub grep: Option<String>,
+    /// Names or IDs of droplets, or "unhealthy", separated by commas [default: all]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub on: Vec<String>,
+    /// Read this unit of the journal. Can be repeated [default: the setting logs]
+    #[arg(short, long, group = "source", value_delimiter = ',')]
+    pub unit: Vec<String>,
+    /// Read this file. Can be repeated, and contain *
+    #[arg(long, group = "source")]
+    pub file: Vec<String>,
+    /// Read the output of this command, such as "docker logs -f -t app"
+    #[arg(long, group = "source")]
+    pub command: Option<String>,
+}
 
 /// The most lines from the past, of all droplets together.
 const MAX_PAST_LINES: usize = 100_000;

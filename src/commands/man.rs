@@ -4,7 +4,8 @@ use clap::CommandFactory;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
 
-use crate::cli::{Cli, EXAMPLES, EXIT_CODES};
+use super::help::command_names;
+use crate::commands::{Cli, EXAMPLES, EXIT_CODES};
 use crate::config::fields;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
@@ -40,7 +41,8 @@ pub fn run(console: Console) -> Result<Exit, Failure> {
     man.render_options_section(&mut page)?;
     let mut roff = Roff::new();
     roff.control("SH", ["COMMANDS"]);
-    for command in Cli::command().get_subcommands() {
+    let program = Cli::command();
+    for command in command_names().filter_map(|name| program.find_subcommand(name)) {
         let name = format!("dropscale {}", command.get_name());
         let help = command.clone().bin_name(&name).disable_help_flag(true).term_width(72).render_help();
         roff.control("SS", [name.as_str()]);

@@ -1,4 +1,5 @@
-//! The commands, one file each. `scale` runs operations, and `text` formats results for people.
+//! The commands, one file each, with their arguments. `line` lists them, and `help` groups them by task. `scale` runs operations, and
+//! `text` formats results for people.
 
 mod adopt;
 mod auto;
@@ -9,11 +10,13 @@ mod demo;
 mod deploy;
 mod doctor;
 mod find;
+mod help;
 mod history;
 mod info;
 mod init;
 mod interface;
 mod limits;
+mod line;
 mod logs;
 mod man;
 mod pause;
@@ -29,20 +32,39 @@ mod text;
 mod top;
 mod unlock;
 
-use serde_json::json;
-
-pub use crate::program::console::{Console, Style};
-pub use crate::program::exit::{Exit, Failure};
+pub use adopt::AdoptArgs;
+pub use backtest::BacktestArgs;
 pub use completions::complete;
+pub use demo::DemoArgs;
+pub use deploy::DeployArgs;
+pub use doctor::DoctorArgs;
+pub use help::{EXAMPLES, EXIT_CODES};
+pub use history::HistoryArgs;
+pub use init::InitArgs;
+pub use limits::LimitsArgs;
+pub use line::{Cli, CliCommand};
+pub use logs::LogsArgs;
+pub use pause::PauseArgs;
+pub use run::RunArgs;
+pub use scale::{AttachArgs, DownArgs, DropletArgs, DropletCount, ScaleArgs, UpArgs};
+use serde_json::json;
+pub use simulate::SimulateArgs;
+pub use ssh::SshArgs;
+pub use status::StatusArgs;
+pub use top::TopArgs;
+pub use unlock::UnlockArgs;
 
-use crate::cli::{Cli, CliCommand, Global};
 use crate::config::Environment;
 use crate::program::cluster_flags::ClusterFlags;
-use crate::program::log;
+pub use crate::program::console::{Console, Style};
+use crate::program::diagnostics;
+pub use crate::program::exit::{Exit, Failure};
+pub use crate::program::options::{ColorChoice, Global, Output, OutputFormat};
 use crate::program::session::{Session, block_on};
 use crate::program::subject::{Subject, with_subject};
 use crate::scaling::OperationKind;
 use crate::service;
+pub use crate::service::AutoArgs;
 
 /// Runs the command of a command line. Returns its exit code.
 #[must_use]
@@ -64,7 +86,7 @@ pub fn run(cli: &Cli) -> Exit {
 /// Runs the command, with a log file if there is one.
 fn run_logged(cli: &Cli, environment: &Environment, console: Console) -> Result<Exit, Failure> {
     let Some(path) = &cli.global.log_file else { return dispatch(cli, environment, console) };
-    let file = log::start_file(path, &cli.global, console)?;
+    let file = diagnostics::start_file(path, &cli.global, console)?;
     let exit = dispatch(cli, environment, console);
     file.drain();
     exit
@@ -73,7 +95,7 @@ fn run_logged(cli: &Cli, environment: &Environment, console: Console) -> Result<
 fn dispatch(cli: &Cli, environment: &Environment, console: Console) -> Result<Exit, Failure> {
     let global = &cli.global;
     let open = || {
-        log::start(global, console);
+        diagnostics::start(global, console);
         Session::open(global, environment, console)
     };
     let operate = |kind, name, yes| block_on(scale::run(kind, name, yes, &open()?, console));
@@ -101,7 +123,7 @@ fn dispatch(cli: &Cli, environment: &Environment, console: Console) -> Result<Ex
         Some(CliCommand::Resume) => block_on(pause::resume(&open()?, console)),
         Some(CliCommand::Unlock(args)) => block_on(unlock::run(args, &open()?, environment, console)),
         Some(CliCommand::Backtest(args)) => {
-            log::start(global, console);
+            diagnostics::start(global, console);
             block_on(backtest::run(args, global, environment, console))
         }
         Some(CliCommand::Adopt(args)) => block_on(adopt::run(args, &open()?, console)),
@@ -115,12 +137,12 @@ fn dispatch(cli: &Cli, environment: &Environment, console: Console) -> Result<Ex
         }
         Some(CliCommand::Cost) => look(global, environment, console, async |it| cost::run(it, console).await),
         Some(CliCommand::History(args)) => {
-            log::start(global, console);
+            diagnostics::start(global, console);
             block_on(history::run(args, global, environment, console))
         }
         Some(CliCommand::Init(args)) if args.undo => block_on(init::undo(args, &open()?, console)),
         Some(CliCommand::Init(args)) => {
-            log::start(global, console);
+            diagnostics::start(global, console);
             block_on(init::run(args, global, environment, console))
         }
         Some(CliCommand::Completions { shell }) => completions::run(*shell, console),
@@ -131,7 +153,7 @@ fn dispatch(cli: &Cli, environment: &Environment, console: Console) -> Result<Ex
             Ok(Exit::Done)
         }
         Some(CliCommand::Simulate(args)) => {
-            log::start(global, console);
+            diagnostics::start(global, console);
             block_on(simulate::run(args, console))
         }
         Some(CliCommand::Demo(args)) => demo::run(args, global, environment, console),
@@ -146,7 +168,7 @@ fn look(
     console: Console,
     run: impl AsyncFnOnce(Subject) -> Result<Exit, Failure>,
 ) -> Result<Exit, Failure> {
-    log::start(global, console);
+    diagnostics::start(global, console);
     block_on(Box::pin(with_subject(global, environment, console, run)))
 }
 

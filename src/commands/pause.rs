@@ -1,18 +1,39 @@
 //! `pause` and `resume`: stop and restart autoscaling on every machine, with a tag on the base droplet.
 
+use std::time::Duration;
+
+use clap::Args;
 use serde_json::json;
 
 use super::text;
-use crate::cli::{LONGEST_PAUSE, PauseArgs};
 use crate::cloud::{ApiRequest, Cloud};
 use crate::cluster::{DropletId, Observation, Pause, elapsed, format_duration};
-use crate::config::Moment;
+use crate::config::{Moment, parse_duration};
 use crate::policy::Refusal;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::json::planned;
+use crate::program::options::duration_within;
 use crate::program::session::Session;
 use crate::scaling::delete_tags;
+
+/// The arguments of `pause`.
+#[derive(Debug, Clone, Args)]
+pub struct PauseArgs {
+    /// How long to pause, such as 2h, or until when, such as 18:00. At most 30d
+    #[arg(value_parser = pause_time)]
+    pub time: Moment,
+}
+
+const LONGEST_PAUSE: Duration = Duration::from_secs(30 * 86_400);
+
+fn pause_time(text: &str) -> Result<Moment, String> {
+    // `pause 02:00:00` means two hours.
+    match Moment::parse(text)? {
+        moment if parse_duration(text).is_err() && !matches!(moment, Moment::After(_)) => Ok(moment),
+        _ => duration_within(text, Duration::from_secs(60), LONGEST_PAUSE).map(Moment::After),
+    }
+}
 
 /// Pauses autoscaling. A new pause replaces the previous one.
 pub async fn pause(args: &PauseArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
@@ -94,4 +115,14 @@ pub(super) fn show_dry_run(
 pub(super) fn report(message: &str, console: Console) -> Result<Exit, Failure> {
     console.show(|| json!({ "success": true, "msg": message }), || format!("{message}\n"))?;
     Ok(Exit::Done)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pause_with_seconds_is_a_duration() {
+        assert_eq!(pause_time("02:00:00"), Ok(Moment::After(Duration::from_secs(7200))));
+    }
 }

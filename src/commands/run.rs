@@ -6,6 +6,7 @@ use std::fmt::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clap::Args;
 use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 use serde_json::{Value, json};
@@ -14,16 +15,39 @@ use tokio::time::sleep;
 use super::find::DropletChoice;
 use super::rolling::RollingCommand;
 use super::stdin::{check_unused_input, read_input};
-use crate::cli::RunArgs;
 use crate::cluster::{Droplet, plural, short_list};
 use crate::policy::Refusal;
 use crate::program::console::{Console, Ink, Style};
 use crate::program::exit::{Exit, Failure};
+use crate::program::options::interval;
 use crate::program::session::Session;
 use crate::program::signals::Signals;
 use crate::program::subject::Subject;
 use crate::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_shell};
 use crate::text::escape;
+
+/// The arguments of `run`.
+#[derive(Debug, Clone, Args)]
+pub struct RunArgs {
+    /// Names or IDs of droplets, or "unhealthy", separated by commas [default: all but guests]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub on: Vec<String>,
+    /// How long to wait for the command on each droplet
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = interval)]
+    pub timeout: Duration,
+    /// Pass the standard input to the command on each droplet, 16 MiB at most
+    #[arg(long)]
+    pub stdin: bool,
+    /// Take one droplet after another out of the load balancer for the command
+    #[arg(long)]
+    pub rolling: bool,
+    /// With --rolling, how many droplets at a time
+    #[arg(long, value_name = "NUMBER", requires = "rolling", default_value = "1")]
+    pub batch: std::num::NonZeroUsize,
+    /// A program and its arguments, or one quoted line for the shell
+    #[arg(last = true, required = true)]
+    pub command: Vec<String>,
+}
 
 /// Commands that run at once. Each needs a few of the 256 files that macOS lets a process open.
 const PARALLEL_COMMANDS: usize = 50;

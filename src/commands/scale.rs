@@ -1,29 +1,109 @@
 //! `up`, `down`, `scale` and the other commands that run an operation after confirmation.
 
 use std::collections::BTreeMap;
+use std::str::FromStr;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use clap::Args;
 use serde_json::Value;
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 
 use super::find::find_member;
 use super::text;
-use crate::cli::{DropletCount, OutputFormat, ScaleArgs};
 use crate::cloud::ApiRequest;
 use crate::cluster::{DropletId, Member, Role, plural};
 use crate::policy::Refusal;
-use crate::program::Stream;
 use crate::program::console::{Console, Ink, Style, safe};
 use crate::program::exit::{Exit, Failure};
-use crate::program::json;
+use crate::program::options::OutputFormat;
 use crate::program::session::{ApiController, Session};
 use crate::program::signals::Signals;
+use crate::program::{Stream, json};
 use crate::scaling::{
     Change, Operation, OperationKind, OperationState, Outcome, Plan, PlanOptions, Reporter, Selection, change_to_count,
     has_unfinished, unfinished_clones,
 };
 use crate::worker::{Evaluation, allows_next};
+
+/// The arguments of `up`.
+#[derive(Debug, Clone, Default, Args)]
+pub struct UpArgs {
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+/// The arguments of `down`.
+#[derive(Debug, Clone, Default, Args)]
+pub struct DownArgs {
+    /// Name or ID of the clone [default: one that does not serve, or the newest]
+    pub name: Option<String>,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+/// The arguments of commands that change one droplet.
+#[derive(Debug, Clone, Args)]
+pub struct DropletArgs {
+    /// Name or ID of the droplet
+    #[arg(value_name = "NAME|ID")]
+    pub name: String,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+/// The arguments of `attach`.
+#[derive(Debug, Clone, Args)]
+pub struct AttachArgs {
+    /// Name or ID of the droplet
+    #[arg(value_name = "NAME|ID", required_unless_present = "all")]
+    pub name: Option<String>,
+    /// Put back all clones that were not taken out on purpose
+    #[arg(long, conflicts_with = "name")]
+    pub all: bool,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+/// The arguments of `scale`.
+#[derive(Debug, Clone, Args)]
+pub struct ScaleArgs {
+    /// The number of droplets, including the base droplet, or a change such as +1 or -1
+    #[arg(value_name = "NUMBER", allow_negative_numbers = true)]
+    pub droplets: DropletCount,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+/// A number of droplets, or a change of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DropletCount {
+    /// `4`: this many.
+    Exactly(usize),
+    /// `+1`: this many more.
+    More(usize),
+    /// `-1`: this many fewer.
+    Fewer(usize),
+}
+
+impl FromStr for DropletCount {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
+        let count = digits.parse::<u16>().ok().filter(|_| digits.bytes().all(|byte| byte.is_ascii_digit()));
+        match count.map(usize::from) {
+            Some(count) if digits == text => Ok(Self::Exactly(count)),
+            Some(count @ 1..) => Ok(if text.starts_with('+') { Self::More(count) } else { Self::Fewer(count) }),
+            _ => Err("expected a number such as 4, +1 or -1"),
+        }
+    }
+}
 
 /// The plan's warnings are shown to the user.
 pub const CONFIRMED: PlanOptions<'static> = PlanOptions { own: None, force: true };

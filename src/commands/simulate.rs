@@ -3,15 +3,29 @@
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
+use clap::Args;
 use serde_json::json;
 use tokio::net::TcpListener;
 
-use crate::cli::SimulateArgs;
 use crate::cloud::SystemClock;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::signals::Signals;
 use crate::simulator::{Scenario, ScenarioError, SharedWorld, http};
+
+/// The arguments of `simulate`.
+#[derive(Debug, Clone, Args)]
+pub struct SimulateArgs {
+    /// Port on 127.0.0.1 [default: any free port]
+    #[arg(long, value_name = "NUMBER", default_value_t = 0, hide_default_value = true)]
+    pub port: u16,
+    /// Name of a scenario, or a scenario file
+    #[arg(long, value_name = "NAME|FILE", default_value = "demo")]
+    pub scenario: String,
+    /// Random seed. The same seed repeats the same run
+    #[arg(long, value_name = "NUMBER", default_value_t = 1)]
+    pub seed: u64,
+}
 
 impl From<ScenarioError> for Failure {
     fn from(error: ScenarioError) -> Self {

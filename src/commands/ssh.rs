@@ -2,14 +2,23 @@
 
 use std::os::unix::process::CommandExt;
 
+use clap::Args;
+
 use super::find::find_member;
-use crate::cli::SshArgs;
 use crate::cluster::{Droplet, Outliers, Role};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::subject::Subject;
 use crate::ssh::{SshError, check_running};
 use crate::text::escape;
+
+/// The arguments of `ssh`.
+#[derive(Debug, Clone, Args)]
+pub struct SshArgs {
+    /// Name or ID of the droplet [default: the sickest one]
+    #[arg(value_name = "NAME|ID")]
+    pub name: Option<String>,
+}
 
 /// Replaces this process with `ssh`.
 pub async fn run(args: &SshArgs, subject: Subject<'_>, is_dry_run: bool, console: Console) -> Result<Exit, Failure> {

@@ -4,20 +4,29 @@ mod group;
 
 use std::sync::Arc;
 
+use clap::Args;
 use serde_json::Value;
 use tokio::time::sleep;
 
 use super::text;
-use crate::cli::{OutputFormat, StatusArgs};
 use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{Observation, Problem};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::json;
 use crate::program::json::StatusValues;
+use crate::program::options::OutputFormat;
 use crate::program::session::Session;
 use crate::program::subject::Subject;
 use crate::worker::{Evaluation, Outage};
+
+/// The arguments of `status`.
+#[derive(Debug, Clone, Default, Args)]
+pub struct StatusArgs {
+    /// Refresh until stopped
+    #[arg(short, long)]
+    pub watch: bool,
+}
 
 /// Runs the command.
 pub async fn run(args: &StatusArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {

@@ -7,19 +7,20 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::text;
-use crate::cli::Global;
 use crate::cloud::Usage;
 use crate::cluster::{
     ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, LoadBalancerId, Marker, Member, Membership,
     Metric, Observation, Problem, Reading, Role,
 };
 use crate::config::{Config, Flags, parse_str};
+use crate::findings::findings;
 use crate::policy::{Policy, ScalingAction, decide};
 use crate::program::cluster_flags::ClusterFlags;
 use crate::program::console::Style;
 use crate::program::json as documents;
 use crate::program::json::StatusValues;
-use crate::scaling::{Change, PlanOptions, Selection, findings};
+use crate::program::options::Global;
+use crate::scaling::{Change, PlanOptions, Selection};
 use crate::worker::Evaluation;
 
 const CONFIG: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\n\

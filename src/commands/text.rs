@@ -9,11 +9,12 @@ use unicode_width::UnicodeWidthStr;
 use crate::cloud::ApiRequest;
 use crate::cluster::{Cost, Health, Member, Metric, Observation, Price, Scope, elapsed, format_duration, plural};
 use crate::config::{Config, Origin, Setting};
+use crate::findings::{Level, group_findings};
 use crate::policy::{Decision, Policy, Rule, ScalingAction, Vote};
 use crate::program::console::{Ink, Style, safe};
 use crate::program::json::StatusValues;
 use crate::release::{NextStep, ReleaseProgress};
-use crate::scaling::{Level, Plan, group_findings};
+use crate::scaling::Plan;
 use crate::text::{fit, fit_name};
 use crate::worker::Evaluation;
 

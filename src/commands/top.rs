@@ -4,20 +4,29 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 
+use clap::Args;
 use futures::StreamExt;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::find::{DropletChoice, refreshes};
 use super::text::{TextTable, plain};
-use crate::cli::{OutputFormat, TopArgs};
 use crate::cloud::SystemClock;
 use crate::cluster::{DropletId, Member, Observation, Outliers};
 use crate::live::{Anomaly, Gauge, LiveSample, ProgramUsage, Sampler, Silence, Timeline, find_anomalies};
 use crate::program::console::{Console, Style, safe};
 use crate::program::exit::{Exit, Failure};
+use crate::program::options::OutputFormat;
 use crate::program::subject::Subject;
 use crate::ssh::{MAX_STREAMS, SshError};
+
+/// The arguments of `top`.
+#[derive(Debug, Clone, Default, Args)]
+pub struct TopArgs {
+    /// Without a terminal, print a sample every second until stopped
+    #[arg(short, long)]
+    pub watch: bool,
+}
 
 const MAX_PROGRAMS: usize = 10;
 

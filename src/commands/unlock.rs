@@ -1,16 +1,26 @@
 //! `unlock`: releases the lock of an operation that was killed, so that others can start before it expires.
 
+use clap::Args;
+
 use super::pause::{report, show_dry_run};
 use super::scale::confirm;
-use crate::cli::{OutputFormat, UnlockArgs};
 use crate::cluster::{Lock, Observation, elapsed, format_duration, format_time_left};
 use crate::config::Environment;
 use crate::journal::{self, Record};
 use crate::policy::Refusal;
 use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
+use crate::program::options::OutputFormat;
 use crate::program::session::Session;
 use crate::scaling::{LOCK_USABLE_FOR, delete_tags};
+
+/// The arguments of `unlock`.
+#[derive(Debug, Clone, Default, Args)]
+pub struct UnlockArgs {
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    pub yes: bool,
+}
 
 /// Releases the lock after confirmation. A running operation renews its lock, so `--yes` is not enough for a recent one.
 pub async fn run(

@@ -18,21 +18,21 @@ pub struct Flags {
     #[arg(skip)]
     pub any_cluster: bool,
     /// Read the API token from this file
-    #[arg(long, global = true, value_name = "FILE", conflicts_with = "context")]
+    #[arg(long, global = true, value_name = "FILE", conflicts_with = "context", hide_short_help = true)]
     pub token_file: Option<PathBuf>,
     /// Use the API token of this doctl context
-    #[arg(long, global = true, value_name = "NAME")]
+    #[arg(long, global = true, value_name = "NAME", hide_short_help = true)]
     pub context: Option<String>,
     /// Address of the API: https, or http on this machine
-    #[arg(long, global = true, value_name = "URL")]
+    #[arg(long, global = true, value_name = "URL", hide_short_help = true)]
     pub api_url: Option<String>,
     /// Never change anything in the cloud
     #[arg(long, global = true)]
     pub read_only: bool,
     /// Theme of the terminal interface: a name or a file
-    #[arg(long, global = true, value_name = "THEME")]
+    #[arg(long, global = true, value_name = "THEME", hide_short_help = true)]
     pub theme: Option<String>,
     /// Use the mouse in the terminal interface. Hold Shift to select text
-    #[arg(long, global = true)]
+    #[arg(long, global = true, hide_short_help = true)]
     pub mouse: bool,
 }

@@ -2,7 +2,7 @@
 
 use super::{Diagnosis, Facts, Topic};
 use crate::cloud::WrongClock;
-use crate::scaling::Level;
+use crate::findings::Level;
 
 pub fn check(facts: &Facts<'_>) -> Option<Diagnosis> {
     let clock = WrongClock::check(facts.program.clock_offset)?;

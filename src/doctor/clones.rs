@@ -2,7 +2,7 @@
 
 use super::{Diagnosis, Facts, Topic};
 use crate::cluster::{Droplet, short_list};
-use crate::scaling::Level;
+use crate::findings::Level;
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let Facts { observation, spec, .. } = facts;

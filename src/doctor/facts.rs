@@ -6,8 +6,8 @@ use jiff::SignedDuration;
 
 use crate::cloud::{Cloud, DropletAction, SshKey, Usage};
 use crate::cluster::{ClusterSpec, Droplet, LoadBalancer, Observation, Size};
+use crate::findings::Finding;
 use crate::policy::Policy;
-use crate::scaling::Finding;
 
 /// What is known about this program and its token.
 #[derive(Debug, Clone, Default)]

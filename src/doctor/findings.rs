@@ -3,7 +3,7 @@
 use super::load_balancer::foreign_tag;
 use super::{Diagnosis, Facts, Fix, Topic, missing};
 use crate::cluster::Problem;
-use crate::scaling::{Finding, FindingGroup, FindingKind, ReleaseFinding, group_findings};
+use crate::findings::{Finding, FindingGroup, FindingKind, ReleaseFinding, group_findings};
 use crate::text::capitalize;
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {

@@ -2,8 +2,8 @@
 
 use super::{Diagnosis, Facts, Topic};
 use crate::cluster::plural;
+use crate::findings::Level;
 use crate::observe::steps_per_reading;
-use crate::scaling::Level;
 
 /// A limit that prevents scaling or delays it.
 #[derive(Debug, Clone, PartialEq, Eq)]

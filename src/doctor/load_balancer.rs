@@ -4,7 +4,7 @@ use shell_words::quote;
 
 use super::{Diagnosis, Facts, Topic};
 use crate::cluster::{LoadBalancer, MAX_MEMBERS_BY_ID, Membership};
-use crate::scaling::Level;
+use crate::findings::Level;
 
 /// A problem with the load balancer.
 #[derive(Debug, Clone, PartialEq, Eq)]

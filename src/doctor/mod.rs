@@ -20,14 +20,13 @@ mod token;
 
 use std::cmp::Reverse;
 
-use serde::Serialize;
-
-use crate::cluster::DropletId;
-use crate::scaling::Level;
-
 pub(crate) use clones::clone_differences;
 pub use facts::{Facts, Program};
+use serde::Serialize;
 pub use token::{MissingScopes, SCOPES};
+
+use crate::cluster::DropletId;
+use crate::findings::Level;
 
 /// What a problem is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

@@ -1,7 +1,7 @@
 //! The sizes of new droplets.
 
 use super::{Diagnosis, Facts, Topic};
-use crate::scaling::Level;
+use crate::findings::Level;
 use crate::suggest::nearest;
 
 /// Finds sizes that DigitalOcean does not sell, or no longer.

@@ -5,7 +5,7 @@ use shell_words::quote;
 
 use super::{Diagnosis, Facts, Topic};
 use crate::cluster::{DropletId, Image, Role, short_list};
-use crate::scaling::Level;
+use crate::findings::Level;
 
 /// Actions that change what is on a droplet's disk, or what runs on it.
 const CHANGING_ACTIONS: [&str; 4] = ["rebuild", "restore", "resize", "change_kernel"];

@@ -1,7 +1,7 @@
 //! The SSH keys of new droplets.
 
 use super::{Diagnosis, Facts, Topic};
-use crate::scaling::Level;
+use crate::findings::Level;
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let configured = &facts.spec.clone.ssh_keys;

@@ -2,8 +2,8 @@
 
 use super::{Diagnosis, Facts, Topic};
 use crate::cluster::{Busy, IDLE_FREE_MEMORY, Metric};
+use crate::findings::Level;
 use crate::policy::Thresholds;
-use crate::scaling::Level;
 
 /// A value that prevents sensible scaling.
 #[derive(Debug, Clone, PartialEq)]

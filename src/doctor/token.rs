@@ -2,7 +2,7 @@
 
 use super::{Diagnosis, Facts, Topic};
 use crate::cluster::Membership;
-use crate::scaling::Level;
+use crate::findings::Level;
 
 /// The scopes that dropscale needs, except for those with which `init` creates a load balancer and a snapshot.
 pub const SCOPES: &str = "droplet:read droplet:create droplet:update droplet:delete tag:read tag:create tag:delete \

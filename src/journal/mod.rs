@@ -6,7 +6,7 @@
 
 mod author;
 mod file;
-mod first_release;
+mod legacy;
 mod reader;
 mod record;
 mod steps;
@@ -15,15 +15,15 @@ mod writer;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::cloud::{RequestLog, ServerClock};
-use crate::cluster::{Droplet, DropletId, Nonce};
-use crate::scaling::{Operation, OperationState, Reporter};
-
 pub use author::Author;
 pub use reader::{Contents, Tail, read};
 pub use record::{Record, RecordKind};
 use steps::Steps;
 pub use writer::JournalWriter;
+
+use crate::cloud::{RecentRequests, ServerClock};
+use crate::cluster::{Droplet, DropletId, Nonce};
+use crate::scaling::{Operation, OperationState, Reporter};
 
 /// The journal of one cluster.
 #[derive(Clone)]
@@ -47,24 +47,24 @@ impl Journal {
         self.account = account.or_else(|| self.account.take());
     }
 
-    /// Returns the clones that the first release created, as far as the journal names them and they were not adopted since.
+    /// Returns the clones that version `2f7c62e` created, as far as the journal names them and they were not adopted since.
     #[must_use]
     pub fn clones_of_first_release(&self) -> BTreeSet<DropletId> {
         let contents = self.writer.as_ref().and_then(|writer| writer.read().ok());
-        contents.map_or_else(BTreeSet::new, |contents| first_release::clones(&contents.records))
+        contents.map_or_else(BTreeSet::new, |contents| legacy::clones(&contents.records))
     }
 
-    /// Records that a clone of the first release was adopted.
+    /// Records that a clone of version `2f7c62e` was adopted.
     pub fn adopted(&self, droplet: &Droplet, nonce: &Nonce) {
         if let Some(writer) = &self.writer {
-            let record = first_release::adoption(&self.cluster, droplet, nonce, self.clock.now());
+            let record = legacy::adoption(&self.cluster, droplet, nonce, self.clock.now());
             writer.write(Record { account: self.account.clone(), ..record });
         }
     }
 
     /// Returns a reporter that records each step of an operation, with the requests in this log. First it records the decision that led
     /// to the operation. `report` receives the steps as well.
-    pub fn record(&self, operation: &Operation, log: RequestLog, report: Reporter) -> Reporter {
+    pub fn record(&self, operation: &Operation, log: RecentRequests, report: Reporter) -> Reporter {
         let Some(writer) = self.writer.clone() else { return report };
         let (cluster, account, clock) = (self.cluster.clone(), self.account.clone(), self.clock.clone());
         if let Some(decision) = &operation.decision {

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::record::json_name;
 use super::{Record, RecordKind};
-use crate::cloud::RequestLog;
+use crate::cloud::RecentRequests;
 use crate::cluster::elapsed;
 use crate::scaling::{CloneProgress, OperationState};
 
@@ -31,7 +31,7 @@ impl Steps {
         cluster: &str,
         state: &OperationState,
         now: Timestamp,
-        log: &RequestLog,
+        log: &RecentRequests,
     ) -> Vec<Record> {
         let mut records = Vec::new();
         for (index, clone) in state.clones.iter().enumerate() {
@@ -112,7 +112,7 @@ mod tests {
         };
         let mut recorded = Vec::new();
         let mut report = |state: &OperationState| {
-            for record in steps.new_records("web", state, at(99), &RequestLog::default()) {
+            for record in steps.new_records("web", state, at(99), &RecentRequests::default()) {
                 let phase = record.phase.unwrap_or_default();
                 let text = record.text.unwrap_or_default();
                 recorded.push(format!("{:?} {phase}{text} {:?}", record.event, record.seconds));
@@ -159,7 +159,7 @@ mod tests {
             outcome: None,
             ended_at: None,
         };
-        let records = Steps::default().new_records("web", &state, at(9), &RequestLog::default());
+        let records = Steps::default().new_records("web", &state, at(9), &RecentRequests::default());
         let steps: Vec<_> = records.iter().map(|r| (r.droplet_name.as_deref(), r.phase.as_deref())).collect();
         let lock = (Some("web001"), Some("lock"));
         assert_eq!(steps, [lock, lock, (Some("web001"), Some("create")), (Some("web002"), Some("create"))]);

@@ -1,12 +1,11 @@
 //! Writes records from its own thread, so that a slow disk does not delay scaling. If the journal cannot be written, records
 //! are lost, which is reported once.
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use super::{Author, Contents, Record, file, read};
 

@@ -9,9 +9,8 @@ mod table;
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-use crossterm::event::KeyEvent;
-
 pub use action::KeyAction;
+use crossterm::event::KeyEvent;
 pub use key::Key;
 pub use overrides::KeyOverride;
 
@@ -141,13 +140,13 @@ impl Keymap {
         for binding in &self.bindings {
             if binding.group != group {
                 group = binding.group;
-                let _ = write!(text, "\n### {group}\n\n| key | action |\n|---|---|\n");
+                let _ = write!(text, "\n### {group}\n\n| key | action | name |\n|---|---|---|\n");
             }
             let keys: Vec<String> = match self.keys(binding).as_str() {
                 "" => vec![format!("`:{}`", binding.name)],
                 keys => keys.split(" / ").map(|key| format!("`{key}`")).collect(),
             };
-            let _ = writeln!(text, "| {} | {} |", keys.join(" "), binding.description);
+            let _ = writeln!(text, "| {} | {} | `{}` |", keys.join(" "), binding.description, binding.name);
         }
         let _ = write!(text, "\n### {MOUSE_TITLE}\n\n| mouse | action |\n|---|---|\n");
         for (input, action) in MOUSE {

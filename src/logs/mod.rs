@@ -19,13 +19,12 @@ mod time;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use collector::{Collector, LogBatch};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
-use tokio::sync::mpsc;
-
-pub use collector::{Collector, LogBatch};
 pub use notice::LogNotice;
 pub use severity::Severity;
+use tokio::sync::mpsc;
 
 use crate::cluster::{Droplet, DropletId, LogSource};
 use crate::text::escape;

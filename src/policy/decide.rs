@@ -35,7 +35,7 @@ pub fn decide(observation: &Observation, spec: &ClusterSpec, policy: &Policy) ->
         // With `Full`, it is a part of what each metric needs.
         ForecastMode::Off | ForecastMode::Full => None,
         ForecastMode::Advise | ForecastMode::On => {
-            let shared = policy.targets.iter().filter(|(metric, _)| !super::trial::applies_to(**metric));
+            let shared = policy.targets.iter().filter(|(metric, _)| !super::stepwise::applies_to(**metric));
             let forecasts =
                 shared.filter_map(|(metric, target)| forecast(observation, *metric, *target, current, policy));
             forecasts.max_by_key(|forecast| forecast.droplets)

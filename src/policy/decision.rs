@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::refusal::{in_seconds, titles};
 use super::{Forecast, Refusal};
 use crate::cluster::{
-    Busy, DropletId, LoggedReason, Metric, Problem, Unit, elapsed, format_duration, format_time_left, plural,
+    Busy, DropletId, Metric, Problem, RecordedReason, Unit, elapsed, format_duration, format_time_left, plural,
     short_list,
 };
 
@@ -149,7 +149,7 @@ impl Need {
     /// of droplets can be calculated.
     #[must_use]
     pub fn explain_patience(&self) -> Option<&'static str> {
-        let is_busy = super::trial::applies_to(self.metric) && self.value > self.target;
+        let is_busy = super::stepwise::applies_to(self.metric) && self.value > self.target;
         is_busy.then_some(if self.droplets == 0 { "more droplets did not help" } else { "waiting for more samples" })
     }
 
@@ -157,7 +157,7 @@ impl Need {
     /// calculated instead.
     #[must_use]
     pub fn calm_below(&self) -> Option<f64> {
-        super::trial::calm_below(self.metric, self.target)
+        super::stepwise::calm_below(self.metric, self.target)
     }
 
     /// Replaces what the target alone needs by a forecast.
@@ -322,23 +322,23 @@ impl Decision {
 
     /// The reason in a few characters, for the cluster's log.
     #[must_use]
-    pub fn logged_reason(&self) -> LoggedReason {
+    pub fn logged_reason(&self) -> RecordedReason {
         match &self.reason {
-            Reason::Target { need } => LoggedReason::Target(need.metric, need.value, need.target),
+            Reason::Target { need } => RecordedReason::Target(need.metric, need.value, need.target),
             Reason::Busy { metrics } => {
                 let rule = self.rules.iter().find(|rule| metrics.contains(&rule.metric));
                 let values = rule.and_then(|rule| Some((rule.metric, rule.value?, rule.up?)));
                 values.map_or_else(
-                    || LoggedReason::word("other"),
-                    |(metric, value, limit)| LoggedReason::Threshold(metric, value, limit),
+                    || RecordedReason::word("other"),
+                    |(metric, value, limit)| RecordedReason::Threshold(metric, value, limit),
                 )
             }
-            Reason::Calm => LoggedReason::word("calm"),
-            Reason::Forecast { .. } => LoggedReason::word("forecast"),
-            Reason::BelowMinimum { .. } => LoggedReason::word("minimum"),
-            Reason::AboveMaximum { .. } => LoggedReason::word("maximum"),
-            Reason::Unhealthy { .. } => LoggedReason::word("unhealthy"),
-            _ => LoggedReason::word("other"),
+            Reason::Calm => RecordedReason::word("calm"),
+            Reason::Forecast { .. } => RecordedReason::word("forecast"),
+            Reason::BelowMinimum { .. } => RecordedReason::word("minimum"),
+            Reason::AboveMaximum { .. } => RecordedReason::word("maximum"),
+            Reason::Unhealthy { .. } => RecordedReason::word("unhealthy"),
+            _ => RecordedReason::word("other"),
         }
     }
 

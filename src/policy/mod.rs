@@ -8,9 +8,9 @@ mod forecast;
 mod limits;
 mod refusal;
 mod schedule;
+mod stepwise;
 pub mod target;
 mod thresholds;
-mod trial;
 
 pub use decide::decide;
 pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{ForecastMode, Need, Policy, forecast, trial};
+use super::{ForecastMode, Need, Policy, forecast, stepwise};
 use crate::cluster::{LoadSample, Metric, Observation, elapsed};
 
 /// How many steps of the API's metrics decisions are based on: 90 minutes.
@@ -53,8 +53,8 @@ pub fn recommend(observation: &Observation, current: usize, policy: &Policy) -> 
     let mut needs = Vec::new();
     let mut unknown = Vec::new();
     for (&metric, &target) in &policy.targets {
-        let need = if trial::applies_to(metric) {
-            trial::need(history, metric, target, current, policy)
+        let need = if stepwise::applies_to(metric) {
+            stepwise::need(history, metric, target, current, policy)
         } else {
             let is_full = policy.forecast == ForecastMode::Full;
             let forecast = is_full.then(|| forecast(observation, metric, target, current, policy)).flatten();
@@ -79,7 +79,7 @@ pub fn recommend(observation: &Observation, current: usize, policy: &Policy) -> 
 /// Returns how many droplets would have kept a metric at its target. `None` without a target, or if more droplets may not help.
 #[must_use]
 pub fn droplets_at_target(policy: &Policy, metric: Metric, value: f64, serving: f64) -> Option<f64> {
-    let target = policy.targets.get(&metric).filter(|_| !trial::applies_to(metric))?;
+    let target = policy.targets.get(&metric).filter(|_| !stepwise::applies_to(metric))?;
     Some(value * serving * hidden_load(metric, value) / target)
 }
 
@@ -106,7 +106,7 @@ fn load(sample: &LoadSample, metric: Metric) -> Option<Load> {
 }
 
 /// The loads of a metric, oldest first, and how to turn them into droplets.
-struct LoadHistory {
+struct PastLoad {
     loads: Vec<Load>,
     /// How much each load differs from the one before the reaction time, if that is known.
     changes: Vec<Option<f64>>,
@@ -114,7 +114,7 @@ struct LoadHistory {
     step: Duration,
 }
 
-impl LoadHistory {
+impl PastLoad {
     fn new(history: &[LoadSample], metric: Metric, target: f64, policy: &Policy) -> Self {
         let loads: Vec<Load> = history.iter().filter_map(|sample| load(sample, metric)).collect();
         let reaction_time = policy.metrics_step * REACTION_STEPS;
@@ -153,7 +153,7 @@ impl LoadHistory {
 /// Calculates what a metric needs whose load is shared by the droplets.
 fn need(history: &[LoadSample], metric: Metric, target: f64, policy: &Policy) -> Option<Need> {
     let sample = history.iter().rfind(|sample| sample.values.contains_key(&metric))?;
-    let past = LoadHistory::new(history, metric, target, policy);
+    let past = PastLoad::new(history, metric, target, policy);
     let since = |period: Duration| sample.at.checked_sub(period).unwrap_or(sample.at);
     let (droplets, _) = past.counts(since(policy.stabilization_up), |load| load.low).min()?;
     let (recent, recent_at) = past.counts(since(policy.stabilization_down), |load| load.high).max()?;

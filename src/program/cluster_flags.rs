@@ -5,8 +5,8 @@ use std::path::Path;
 
 use shell_words::quote;
 
-use crate::cli::Global;
 use crate::config::Config;
+use crate::program::options::Global;
 use crate::text::add_flags;
 
 /// Command-line flags that select a cluster and its account, quoted for a shell.

@@ -10,10 +10,9 @@ use serde_json::{Value, json};
 use super::exit::{Exit, Failure};
 use super::printer::{Printer, Stream};
 use super::yaml::to_yaml;
-use crate::cli::{ColorChoice, Global, Output, OutputFormat};
 use crate::config::Environment;
-use crate::text::{clean, to_ascii};
-use crate::tui::is_utf8;
+use crate::program::options::{ColorChoice, Global, Output, OutputFormat};
+use crate::text::{clean, is_utf8, to_ascii};
 
 /// The standard streams and their settings.
 #[derive(Debug, Clone, Copy)]

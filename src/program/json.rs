@@ -9,9 +9,10 @@ use super::cluster_flags::ClusterFlags;
 use crate::cloud::Usage;
 use crate::cluster::{ClusterSpec, Member, Metric, Observation, Reading, seconds_left};
 use crate::config::Config;
+use crate::findings::Finding;
 use crate::policy::{Policy, ScalingAction, Thresholds};
 use crate::release::ReleaseProgress;
-use crate::scaling::{Finding, OperationState, Outcome};
+use crate::scaling::{OperationState, Outcome};
 use crate::worker::Evaluation;
 
 /// The metrics of `scale.go`, with its names.

@@ -1,13 +1,14 @@
-//! What all commands and the service need: the configured cluster (`session`), the standard streams (`console`), changes of the configuration file (`config_watch`), exit codes, signals, the
-//! log, and the documents for other programs (`json`).
+//! What all commands and the service need: the global options, the configured cluster (`session`) and changes of its file, the standard
+//! streams (`console`), exit codes, signals, the program's own log (`diagnostics`), and the documents for other programs (`json`).
 
 pub mod auto;
 pub mod cluster_flags;
 pub mod config_watch;
 pub mod console;
+pub mod diagnostics;
 pub mod exit;
 pub mod json;
-pub mod log;
+pub mod options;
 mod printer;
 mod request_cache;
 pub mod session;

@@ -10,13 +10,13 @@ use super::console::Console;
 use super::exit::{Exit, Failure};
 use super::json::SCALE_GO_METRICS;
 use super::request_cache::RequestCache;
-use crate::cli::Global;
 use crate::cloud::digitalocean::{Client, ClientOptions, TokenSource};
 use crate::cluster::{ClusterSpec, Metric, Nonce, Observation};
 use crate::config::{self, Config, Environment, Flags, Token};
 use crate::journal::{Author, JournalWriter};
 use crate::observe::{MetricSelection, Observer};
 use crate::policy::{ForecastMode, Policy};
+use crate::program::options::Global;
 use crate::scaling::Nonces;
 use crate::worker::Controller;
 

@@ -8,13 +8,13 @@ use tokio::sync::Mutex;
 use super::console::{Console, safe};
 use super::exit::{Exit, Failure};
 use super::session::{Session, connect};
-use crate::cli::Global;
 use crate::cloud::digitalocean::Client;
 use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{ClusterSpec, Group, Metric, Observation, Resources, Timing, short_list};
 use crate::config::{self, Config, Environment, TokenError};
 use crate::observe::{Allowance, Gap, Interest, WatchedMetrics, listing_requests, read_account};
 use crate::policy::Policy;
+use crate::program::options::Global;
 use crate::suggest::did_you_mean;
 
 /// What watching needs. Pools are part of `droplet:read`.

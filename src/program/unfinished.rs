@@ -2,8 +2,7 @@
 
 use crate::scaling::{OperationState, Outcome};
 use crate::text::add_flags;
-use crate::tui::cluster_flag;
-use crate::worker::{AppState, ClusterState};
+use crate::worker::{AppState, ClusterState, cluster_flag};
 
 /// Describes the operations that were running when the worker was stopped and have not finished.
 pub fn unfinished(before: &AppState, after: &AppState) -> Vec<String> {

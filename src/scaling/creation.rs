@@ -1,13 +1,12 @@
 //! Waits until DigitalOcean has created a clone. Restoring a large snapshot can take longer than others should wait for the lock.
 //! Then the operation hands the clone over to a later one.
 
+use super::result::Stop;
+use super::work::{DropletWork, TaggedClone};
 use crate::cloud::{ActionStatus, Cloud, CloudError};
 use crate::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, OperationTag, PROTECT_TAG, elapsed, format_duration,
 };
-
-use super::result::Stop;
-use super::work::{DropletWork, TaggedClone};
 
 impl<C: Cloud> DropletWork<'_, C> {
     /// Waits until DigitalOcean has created the droplet, and then until it is active, unlocked and has an address. Returns `None` if

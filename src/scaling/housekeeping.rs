@@ -5,8 +5,8 @@ use jiff::Timestamp;
 
 use crate::cloud::{Cloud, CloudError, TagSummary};
 use crate::cluster::{
-    Backoff, ClusterSpec, Lock, LogEntry, Marker, Observation, OperationTag, Pause, Presence, TemporaryLimits, elapsed,
-    parse_releasing, parse_replaces,
+    Backoff, ClusterSpec, Lock, Marker, Observation, OperationTag, Pause, Presence, ScalingRecord, TemporaryLimits,
+    elapsed, parse_releasing, parse_replaces,
 };
 use crate::policy::Policy;
 
@@ -81,8 +81,8 @@ pub fn unused_tags(all: &[TagSummary], spec: &ClusterSpec, policy: &Policy, now:
             || Marker::parse(prefix, tag).is_some_and(|marker| marker.is_in_future(now))
     };
     let unused = all.iter().filter(|tag| tag.droplets == 0 && is_unused(&tag.name)).map(|tag| tag.name.clone());
-    let log = LogEntry::parse_all(prefix, all.iter().map(|tag| tag.name.as_str()));
-    unused.chain(LogEntry::expired(&log, now).iter().map(|entry| entry.tag(prefix))).collect()
+    let log = ScalingRecord::parse_all(prefix, all.iter().map(|tag| tag.name.as_str()));
+    unused.chain(ScalingRecord::expired(&log, now).iter().map(|entry| entry.tag(prefix))).collect()
 }
 
 #[cfg(test)]

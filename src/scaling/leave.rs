@@ -10,7 +10,7 @@ use super::lease::Lease;
 use super::result::Stop;
 use crate::cloud::{Cloud, CloudError, CloudErrorKind, TagSummary};
 use crate::cluster::{
-    Backoff, ClusterSpec, Firewall, LoadBalancer, LogEntry, Observation, Presence, ReleaseRecord, Role, SERVING,
+    Backoff, ClusterSpec, Firewall, LoadBalancer, Observation, Presence, ReleaseRecord, Role, SERVING, ScalingRecord,
     legacy, owning_cluster, plural,
 };
 use crate::observe::{MetricSelection, Observer};
@@ -196,7 +196,7 @@ fn names_prefix(tag: &str, spec: &ClusterSpec) -> bool {
     spec.is_base_tag(tag)
         || ReleaseRecord::parse(prefix, tag).is_some()
         || Presence::parse(prefix, tag).is_some()
-        || LogEntry::parse(prefix, tag).is_some()
+        || ScalingRecord::parse(prefix, tag).is_some()
         || Backoff::parse(&spec.release_prefix(), tag).is_some()
 }
 

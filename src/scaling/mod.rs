@@ -4,23 +4,22 @@
 //! An [`Operation`] is what is wanted, by whom and why. `operations` has a file for each kind, with everything that is special about
 //! it. `scaler` runs an operation, `run` is what the work on its droplets shares, and `work` the work on one of them, with common steps
 //! in `start`, `creation` and `traffic`. `lease` is the lock on the cluster, `progress` what is reported meanwhile, and `result` sums up
-//! the results. `findings` reports what is wrong with a cluster, and `adopt` takes over droplets that dropscale did not create.
+//! the results. `removal` takes a clone away, and `minimum` checks that it can be spared. `adopt` takes over droplets that dropscale did not create.
 
 mod adopt;
 mod batch;
 mod check;
 mod creation;
-mod finding;
-mod findings;
 mod housekeeping;
 mod lease;
 mod leave;
+mod minimum;
 mod operation;
 mod operations;
 mod plan;
 mod progress;
-mod release_findings;
 mod release_tags;
+mod removal;
 mod result;
 mod run;
 mod scaler;
@@ -28,12 +27,7 @@ mod start;
 mod traffic;
 mod work;
 
-pub use crate::policy::{NotRemovable, Refusal};
-pub use crate::release::Deployment;
 pub use adopt::{AdoptError, adopt, check_adoptable, operation_tags};
-pub use finding::{Finding, FindingGroup, FindingKey, FindingKind, Level, group_findings};
-pub(crate) use findings::watched_findings;
-pub use findings::{findings, other_limits};
 pub use housekeeping::{delete_tags, expired_tags, has_recent_unused_tags, unused_tags};
 pub use lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
 pub(crate) use leave::{Departure, LeaveError};
@@ -43,9 +37,15 @@ pub use operations::{
 };
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
-pub use release_findings::ReleaseFinding;
 pub use run::Reporter;
 pub use scaler::{Nonces, Scaler};
+
+#[doc(hidden)]
+pub use crate::findings::{
+    Finding, FindingGroup, FindingKey, FindingKind, Level, ReleaseFinding, findings, group_findings, other_limits,
+};
+pub use crate::policy::{NotRemovable, Refusal};
+pub use crate::release::Deployment;
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -5,10 +5,9 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
+use super::{Change, Phase};
 use crate::cluster::DropletId;
 use crate::policy::{Decision, ScalingAction};
-
-use super::{Change, Phase};
 
 /// An operation to run.
 #[derive(Debug, Clone, PartialEq)]

@@ -2,13 +2,12 @@
 
 use serde::Serialize;
 
+use super::Change;
 use crate::cloud::ApiRequest;
 use crate::cluster::{
     ClusterSpec, Cost, DropletId, Member, Nonce, Observation, Price, Role, format_duration, plural, short_list,
 };
 use crate::policy::{NotChanged, Policy, Refusal};
-
-use super::Change;
 
 /// The start of a warning about tags that earlier versions cannot read.
 pub(super) const UPGRADE_OTHERS: &str = "upgrade older installations of dropscale that scale this cluster: they";

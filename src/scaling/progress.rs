@@ -5,9 +5,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::cluster::{DropletId, Nonce, Timing};
-
 use super::OperationKind;
+use crate::cluster::{DropletId, Nonce, Timing};
 
 /// A phase of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]

@@ -1,10 +1,9 @@
 //! The results of an operation: one for each droplet, and their summary.
 
+use super::Outcome;
 use crate::cloud::CloudError;
 use crate::cluster::FailureClass;
 use crate::policy::Refusal;
-
-use super::Outcome;
 
 /// Tells the user how to finish an operation that was interrupted.
 pub(super) const HOW_TO_FINISH: &str =

@@ -6,18 +6,17 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::{Mutex as AsyncMutex, oneshot};
 use tokio::time::{Instant, timeout};
 
-use crate::cloud::{Cloud, CloudError};
-use crate::cluster::{
-    ClusterSpec, Droplet, DropletId, FailureClass, LabelledSeries, LogEntry, LoggedReason, Marker, Member, Nonce,
-    Observation, OperationTag,
-};
-use crate::observe::Observer;
-use crate::policy::{Policy, Refusal};
-
 use super::lease::{Lease, RETRY_AFTER, host_name};
 use super::result::{DropletResult, Stop};
 use super::work::DropletWork;
 use super::{Change, CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions};
+use crate::cloud::{Cloud, CloudError};
+use crate::cluster::{
+    ClusterSpec, Droplet, DropletId, FailureClass, LabelledSeries, Marker, Member, Nonce, Observation, OperationTag,
+    RecordedReason, ScalingRecord,
+};
+use crate::observe::Observer;
+use crate::policy::{Policy, Refusal};
 
 /// Receives the progress of an operation.
 pub type Reporter = Arc<dyn Fn(&OperationState) + Send + Sync>;
@@ -112,10 +111,10 @@ impl<C: Cloud> Run<C> {
         self.log_tag.get_or_init(|| {
             let reason = match &self.operation.decision {
                 Some(decision) => decision.logged_reason(),
-                None => LoggedReason::word("manual"),
+                None => RecordedReason::word("manual"),
             };
             let counts = (observation.members.iter().filter(|member| !member.is_draining()).count(), count_after);
-            LogEntry::new(self.cloud.clock().now(), counts, reason, &host_name()).tag(&self.spec.clone_prefix)
+            ScalingRecord::new(self.cloud.clock().now(), counts, reason, &host_name()).tag(&self.spec.clone_prefix)
         })
     }
 

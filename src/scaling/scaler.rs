@@ -6,14 +6,13 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 
+use super::result::{Done, DropletResult, HOW_TO_FINISH, Stop, summarize};
+use super::run::{Reader, Reporter, Run, lock};
+use super::{CloneProgress, Operation, OperationKind, OperationState};
 use crate::cloud::Cloud;
 use crate::cluster::{Backoff, ClusterSpec, FailureClass, Nonce};
 use crate::observe::Observer;
 use crate::policy::{Policy, Refusal};
-
-use super::result::{Done, DropletResult, HOW_TO_FINISH, Stop, summarize};
-use super::run::{Reader, Reporter, Run, lock};
-use super::{CloneProgress, Operation, OperationKind, OperationState};
 
 /// Creates the random id of an operation.
 pub type Nonces = Arc<dyn Fn() -> Nonce + Send + Sync>;

@@ -5,15 +5,14 @@ use std::sync::Arc;
 
 use tokio::time::{Instant, sleep};
 
-use crate::cloud::Cloud;
-use crate::cluster::{FailureClass, Lock, Marker, Observation, Pause, TemporaryLimits, elapsed};
-use crate::policy::Refusal;
-
 use super::lease::Lease;
 use super::result::Stop;
 use super::run::lock;
 use super::work::DropletWork;
 use super::{Change, Phase, Plan};
+use crate::cloud::Cloud;
+use crate::cluster::{FailureClass, Lock, Marker, Observation, Pause, TemporaryLimits, elapsed};
+use crate::policy::Refusal;
 
 impl<C: Cloud> DropletWork<'_, C> {
     /// Plans, locks the cluster, and plans again. The returned plan is current, and nobody else operates on the cluster. If

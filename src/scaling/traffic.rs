@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
+use super::result::Stop;
+use super::work::{DropletWork, TaggedClone};
 use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{
     Droplet, DropletId, FailureClass, Health, LoadBalancer, Membership, Observation, format_duration,
 };
-
-use super::result::Stop;
-use super::work::{DropletWork, TaggedClone};
 
 /// After this many responses without any health, the load balancer is assumed not to report it.
 const MAX_RESPONSES_WITHOUT_HEALTH: u32 = 3;

@@ -7,13 +7,12 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
-use crate::cloud::{Cloud, CloudError};
-use crate::cluster::{Droplet, DropletId, FailureClass, LoadBalancer, Role, format_duration};
-use crate::policy::{NotRemovable, Refusal};
-
 use super::result::{DropletResult, Stop, summarize};
 use super::run::{Remains, Run, lock};
 use super::{CloneProgress, Phase};
+use crate::cloud::{Cloud, CloudError};
+use crate::cluster::{Droplet, DropletId, FailureClass, LoadBalancer, Role, format_duration};
+use crate::policy::{NotRemovable, Refusal};
 
 /// The more clones are in progress, the less often each of them is checked, so that requests are left for others.
 const INTERVAL_PER_CLONE: Duration = Duration::from_millis(500);

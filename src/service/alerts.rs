@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use crate::cloud::CloudErrorKind;
 use crate::cluster::{Metric, Problem, ReleaseKind, ReleaseState, Verdict, elapsed, short_list};
 use crate::config::NotifyEvent;
+use crate::findings::FindingKind;
 use crate::policy::{Reason, Refusal};
-use crate::scaling::FindingKind;
 use crate::text::clean;
 use crate::worker::{ClusterState, ConnectionState};
 
@@ -282,7 +282,7 @@ mod tests {
             state.findings = kinds
                 .into_iter()
                 .filter(|_| minute < 10)
-                .map(crate::scaling::Finding::for_cluster)
+                .map(crate::findings::Finding::for_cluster)
                 .collect::<Vec<_>>()
                 .into();
             let known = (minute >= 30).then(|| (Metric::Errors, crate::cluster::Reading { value: 0.1, at: now() }));

@@ -7,12 +7,12 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use tokio::sync::{Mutex, watch};
 
-use super::documents;
-use crate::cli::{AutoArgs, OutputFormat};
+use super::{AutoArgs, documents};
 use crate::cloud::Cloud;
 use crate::cluster::{ClusterSpec, elapsed};
 use crate::config::Config;
 use crate::program::console::Console;
+use crate::program::options::OutputFormat;
 use crate::program::session::{Session, random_nonces};
 use crate::program::unfinished::unfinished;
 use crate::worker::{self, AppState, ClusterSetup, ClusterState, ConnectionState, Handle, Setup};

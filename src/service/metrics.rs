@@ -8,7 +8,8 @@ use jiff::Timestamp;
 use super::clusters::Running;
 use crate::cloud::Usage;
 use crate::cluster::{Metric, Observation};
-use crate::scaling::{Level, OperationKind};
+use crate::findings::Level;
+use crate::scaling::OperationKind;
 use crate::worker::{AppState, ClusterState, ConnectionState};
 
 /// Labels besides the cluster, and a value.

@@ -4,6 +4,7 @@
 //! know about, and `notify` sends them. `server` answers HTTP requests with the page of `metrics` and the operations of `function`.
 
 mod alerts;
+mod args;
 mod clusters;
 mod documents;
 mod function;
@@ -20,16 +21,17 @@ use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use tokio::time::{MissedTickBehavior, interval};
 
 use self::alerts::Alerts;
+pub use self::args::AutoArgs;
 use self::clusters::Clusters;
 use self::notify::Notifier;
 use self::server::Server;
 use self::supervisor::{Heartbeat, ReloadRequests};
-use crate::cli::{AutoArgs, Global};
 use crate::config::{self, Config, Environment, Flags};
 use crate::program::config_watch::{ConfigWatch, keep_identity};
 use crate::program::console::Console;
+use crate::program::diagnostics;
 use crate::program::exit::{Exit, Failure};
-use crate::program::log;
+use crate::program::options::Global;
 use crate::program::session::Session;
 use crate::program::signals::Signals;
 
@@ -49,7 +51,7 @@ pub async fn run(
     // A core dump would contain the token.
     #[cfg(target_os = "linux")]
     let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
-    log::start_service(global, console);
+    diagnostics::start_service(global, console);
     let session = if args.all {
         Session::open_all(global, environment, console)
     } else {

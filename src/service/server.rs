@@ -27,8 +27,7 @@ use tokio::time::{sleep, timeout};
 
 use super::clusters::Running;
 use super::function::{Function, parameters};
-use super::metrics;
-use crate::cli::AutoArgs;
+use super::{AutoArgs, metrics};
 use crate::cloud::Cloud;
 use crate::cloud::digitalocean::Client;
 use crate::config::{read_text, warn_if_readable};

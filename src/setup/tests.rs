@@ -1,8 +1,7 @@
 //! What is proposed for different accounts.
 
-use crate::cluster::{Droplet, DropletId, Image, LoadBalancer, LoadBalancerId, Membership, ownership_tag};
-
 use super::{Configured, Inventory, Proposal, ProposalError, Wanted, Wishes, propose};
+use crate::cluster::{Droplet, DropletId, Image, LoadBalancer, LoadBalancerId, Membership, ownership_tag};
 
 fn droplet(id: u64, name: &str, tags: &[&str]) -> Droplet {
     Droplet { tags: tags.iter().map(|tag| (*tag).to_owned()).collect(), ..Droplet::example(id, name) }

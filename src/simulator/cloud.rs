@@ -10,7 +10,7 @@ use super::convert::{to_droplet, to_droplet_action, to_image, to_invoice_item, t
 use super::{ApiError, ApiFault, SharedWorld, State, World, droplet, size, world};
 use crate::cloud::{
     Account, ActionId, Clock, Cloud, CloudError, CloudErrorKind, DropletAction, NewDroplet, NewLoadBalancer,
-    RequestLog, Result, ServerClock, TagSummary, Usage, Window,
+    RecentRequests, Result, ServerClock, TagSummary, Usage, Window,
 };
 use crate::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId,
@@ -45,7 +45,7 @@ impl SimulatedCloud {
         Self { caller, ..self }
     }
 
-    /// Shows droplets like the second release of dropscale sees them. It knows no releases of new versions: it ignores tags that start
+    /// Shows droplets like version `b6bcf51` sees them. It knows no releases of new versions: it ignores tags that start
     /// with `dropscale-`, and stops when it sees an unknown one that starts with `dropscale:`.
     #[must_use]
     pub fn as_second_release(self) -> Self {
@@ -145,7 +145,7 @@ fn ids(droplets: &[DropletId]) -> Vec<u64> {
 
 impl Cloud for SimulatedCloud {
     /// The world has a log of its own.
-    fn with_log(&self, _log: &RequestLog) -> Self {
+    fn with_log(&self, _log: &RecentRequests) -> Self {
         self.clone()
     }
 

@@ -26,8 +26,7 @@ mod telemetry;
 mod workload;
 mod world;
 
-pub use balancer::Traffic;
-pub use balancer::{Balancer, Member};
+pub use balancer::{Balancer, Member, Traffic};
 pub use clock::TokioClock;
 pub use cloud::SimulatedCloud;
 pub use droplet::{Droplet, State};

@@ -3,9 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use serde::Deserialize;
-
 use jiff::fmt::serde::unsigned_duration::required;
+use serde::Deserialize;
 
 use super::recording::{Recording, Trace};
 

@@ -3,16 +3,19 @@
 mod advance;
 mod balancers;
 mod droplets;
-mod history;
 mod images;
 mod invoice;
 mod manual;
+mod past;
 mod start;
 mod tags;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+
+pub use images::{Flaw, Image};
+pub use invoice::Charge;
 
 use super::balancer::Balancer;
 use super::droplet::Droplet;
@@ -22,9 +25,6 @@ use super::telemetry::Telemetry;
 use super::workload::Workload;
 use super::{ApiError, Scenario};
 use crate::cloud::{ActionStatus, Usage};
-
-pub use images::{Flaw, Image};
-pub use invoice::Charge;
 
 /// The distribution of all images.
 pub const DISTRIBUTION: &str = "Ubuntu";

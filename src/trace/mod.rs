@@ -20,13 +20,12 @@ use std::io::Read;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use serde::{Serialize, Serializer};
-
 pub use options::{DateOrder, DecimalMark, RequestUnit, TraceChoices, TraceError, TraceOptions};
+use serde::{Serialize, Serializer};
+use table::Separators;
 
 use crate::cluster::{Sample, elapsed, format_duration};
 use crate::input::{LimitedReader, decode};
-use table::Separators;
 
 /// The largest CSV file, and the longest line. An access log can be larger, because it is only counted.
 const MAX_MIB: usize = 512;

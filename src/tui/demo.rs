@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use super::app::App;
 use super::view::{Context, Effect};
 use crate::cluster::{DropletId, DropletStatus, Image};
+use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
-use crate::scaling::{Change, Deployment, Level, Operation};
+use crate::scaling::{Change, Deployment, Operation};
 use crate::worker::{Command, DemoCommand};
 
 /// The factor of one step of traffic.

@@ -2,10 +2,9 @@
 //! has its own thread, so a terminal that does not read stops nothing else.
 
 use std::collections::VecDeque;
-use std::io;
-use std::mem;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::{io, mem};
 
 use crossterm::event::Event;
 use futures::future::OptionFuture;
@@ -18,8 +17,8 @@ use super::terminal::{self, Control, TerminalSession, Tty, TuiError};
 use super::view::Task;
 use super::{App, Options, export};
 use crate::cluster::Droplet;
+use crate::findings::Level;
 use crate::logs::LogBatch;
-use crate::scaling::Level;
 use crate::ssh::retry_logins;
 use crate::worker::{AppState, Command};
 

@@ -8,16 +8,17 @@ use std::time::Duration;
 
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
+use parts::{detail, events, fill_readings, history, member, observation, phase, policy, spec};
 
 use crate::cloud::{Clock, CloudErrorKind, Usage};
 use crate::cluster::{
     ClusterSpec, DropletId, DropletStatus, Health, Marker, MassFailure, Nonce, Observation, OperationTag,
 };
+use crate::findings::{Finding, FindingKind, findings};
 use crate::policy::{Policy, decide};
-use crate::scaling::{CloneProgress, Finding, FindingKind, OperationKind, OperationState, Outcome, Phase, findings};
+use crate::scaling::{CloneProgress, OperationKind, OperationState, Outcome, Phase};
 use crate::tui::{App, Colors, Options, Theme};
-use crate::worker::{AppState, ClusterState, ConnectionState, History};
-use parts::{detail, events, fill_readings, history, member, observation, phase, policy, spec};
+use crate::worker::{AppState, ClusterState, ConnectionState, PastMetrics};
 
 /// The base droplet of every fixture.
 pub const BASE: DropletId = DropletId(1000);
@@ -329,7 +330,7 @@ impl Fixture {
             self.cluster.history = Arc::new(history);
         } else {
             self.seen.members.iter_mut().for_each(|m| m.last_sample = None);
-            self.cluster.history = Arc::new(History { range: Duration::from_secs(3600), ..History::default() });
+            self.cluster.history = Arc::new(PastMetrics { range: Duration::from_secs(3600), ..PastMetrics::default() });
         }
         if is_known {
             let decision = decide(&self.seen, &self.spec, &self.policy);

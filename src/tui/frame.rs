@@ -13,8 +13,8 @@ use super::view::{Context, Hint, Target};
 use super::widgets::key_hint;
 use super::widgets::live::live_status;
 use crate::cluster::GroupId;
+use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
-use crate::scaling::Level;
 use crate::text::{clean, is_safe, to_ascii};
 use crate::worker::ConnectionState;
 

@@ -28,13 +28,18 @@ mod theme;
 mod view;
 mod widgets;
 
-pub use crate::keymap::Keymap;
 pub use app::App;
 pub use demo::DemoVersions;
 pub use event_loop::{TuiExit, run};
 pub use live_feed::LiveRequest;
 pub use log_feed::LogRequest;
-pub use options::{Options, cluster_flag, is_utf8};
+pub use options::Options;
 pub use terminal::TuiError;
 pub use theme::{Colors, Theme, ThemeError};
 pub use view::Task;
+
+pub use crate::keymap::Keymap;
+#[doc(hidden)]
+pub use crate::text::is_utf8;
+#[doc(hidden)]
+pub use crate::worker::cluster_flag;

@@ -15,7 +15,7 @@ use crate::keymap::Keymap;
 use crate::live::LiveSource;
 use crate::logs::LogReader;
 use crate::ssh::Ssh;
-use crate::worker::{AppState, ClusterState};
+use crate::text::is_utf8;
 
 /// The options of the interface.
 #[derive(Clone)]
@@ -94,20 +94,6 @@ impl Options {
             command_flags: String::new(),
         }
     }
-}
-
-/// Returns the flag that a suggested command needs to select this cluster, after a space.
-#[must_use]
-pub fn cluster_flag(state: &AppState, cluster: &ClusterState) -> String {
-    let is_needed = if cluster.group.is_some() { state.clusters.is_empty() } else { state.clusters.len() > 1 };
-    if is_needed { format!(" --cluster {}", shell_words::quote(&cluster.spec.name)) } else { String::new() }
-}
-
-/// Returns true if the locale uses UTF-8. Without a locale, as in a container, most terminals use it anyway.
-pub fn is_utf8(variable: impl Fn(&str) -> Option<String>) -> bool {
-    let set = |name| variable(name).filter(|value| !value.is_empty());
-    let locale = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(set);
-    locale.is_none_or(|locale| locale.to_ascii_lowercase().replace('-', "").contains("utf8"))
 }
 
 #[cfg(test)]

@@ -9,8 +9,9 @@ use ratatui::text::Span;
 use super::Theme;
 use crate::cloud::CloudErrorKind;
 use crate::cluster::{DropletStatus, Health, Member, elapsed, plural};
+use crate::findings::{Level, group_findings};
 use crate::policy::{Decision, Refusal, ScalingAction};
-use crate::scaling::{Level, Phase, group_findings};
+use crate::scaling::Phase;
 use crate::worker::{ClusterState, ConnectionState};
 
 /// A state in one or two words, with a symbol, so that the colour is not the only sign.

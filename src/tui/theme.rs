@@ -8,8 +8,8 @@ use serde::Deserialize;
 
 use super::style;
 use crate::cluster::{Busy, Metric};
+use crate::findings::Level;
 use crate::policy::Policy;
-use crate::scaling::Level;
 use crate::suggest::did_you_mean;
 
 /// The number of colours that a terminal supports.

@@ -13,15 +13,14 @@ use super::export::Records;
 use super::live::Live;
 use super::live_feed::LiveRequest;
 use super::log_feed::LogRequest;
-use super::options::cluster_flag;
 use super::{Options, Theme};
 use crate::cluster::{Droplet, DropletId, Member, Metric};
 use crate::column::{self, Column};
+use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::logs::LogBatch;
-use crate::scaling::Level;
 use crate::text::add_flags;
-use crate::worker::{AppState, ClusterState, Command};
+use crate::worker::{AppState, ClusterState, Command, cluster_flag};
 
 /// A page or an overlay.
 pub trait View {

@@ -10,8 +10,8 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Evaluation, EventKind};
 use crate::cloud::{Usage, WrongClock};
 use crate::cluster::{DropletId, Observation, Problem, elapsed, short_list};
+use crate::findings::{Finding, FindingGroup, FindingKey, FindingKind, Level, group_findings};
 use crate::policy::{Decision, Refusal, ScalingAction};
-use crate::scaling::{Finding, FindingGroup, FindingKey, FindingKind, Level, group_findings};
 
 /// Requests that fail again and again are reported after this time, and resolved after this time without a failure.
 const CALM: Duration = Duration::from_secs(300);
@@ -140,7 +140,7 @@ mod tests {
 
     use super::*;
     use crate::cluster::{Droplet, DropletStatus, Member, Nonce, OperationTag, Role};
-    use crate::scaling::findings;
+    use crate::findings::findings;
     use crate::scaling::tests::{policy, spec};
 
     fn droplet(id: u64) -> Droplet {

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures::future::OptionFuture;
 use jiff::Timestamp;
+use operations::mark_crashed;
 use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
@@ -20,15 +21,14 @@ use super::operation::OperationRunner;
 use super::presence::announce;
 use super::start::Shared;
 use super::{
-    ClusterSetup, ClusterState, Command, ConnectionState, Controller, DropletDetail, Evaluation, EventKind, History,
-    Outage, detail, event,
+    ClusterSetup, ClusterState, Command, ConnectionState, Controller, DropletDetail, Evaluation, EventKind, Outage,
+    PastMetrics, detail, event,
 };
 use crate::cloud::{Cloud, CloudError, TagSummary};
-use crate::cluster::{Bill, DropletId, INVOICE_INTERVAL, InvoiceItem, LogEntry, Metric, Observation, elapsed};
+use crate::cluster::{Bill, DropletId, INVOICE_INTERVAL, InvoiceItem, Metric, Observation, ScalingRecord, elapsed};
+use crate::findings::Level;
 use crate::policy::{Policy, ScalingMode};
-use crate::scaling::{Level, OperationState, Reporter};
-
-use operations::mark_crashed;
+use crate::scaling::{OperationState, Reporter};
 
 /// Clusters in the background are refreshed at this multiple of the normal interval.
 const BACKGROUND_INTERVAL_FACTOR: u32 = 5;
@@ -265,7 +265,8 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
             // The next scaling leads to another attempt.
             Ok(ClusterJob::ReadLog(tags)) => {
                 let tags = tags.unwrap_or_default();
-                let log = LogEntry::parse_all(&self.state.spec.clone_prefix, tags.iter().map(|tag| tag.name.as_str()));
+                let log =
+                    ScalingRecord::parse_all(&self.state.spec.clone_prefix, tags.iter().map(|tag| tag.name.as_str()));
                 if log != *self.state.log {
                     self.state.log = Arc::new(log);
                     self.needs_publish = true;
@@ -312,7 +313,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         self.state.decision = Some(Arc::clone(&evaluation.decision));
         self.state.findings = Arc::clone(&evaluation.findings);
         self.update_history(&controller);
-        self.read_log(observation.last_scaled_at().unwrap_or_default());
+        self.read_scalings(observation.last_scaled_at().unwrap_or_default());
         self.read_invoice();
         tokio::spawn(self.announce(true));
         let may_change = is_autoscaling && evaluation.policy.mode != ScalingMode::Advise;
@@ -333,7 +334,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
     }
 
     /// Reads the cluster's log at the start, and after others have scaled the cluster.
-    fn read_log(&mut self, last_scaled_at: Timestamp) {
+    fn read_scalings(&mut self, last_scaled_at: Timestamp) {
         // Old markers are deleted.
         if self.operation.is_some() || self.logged_until.is_some_and(|known| last_scaled_at <= known) {
             return;
@@ -368,7 +369,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
             return;
         }
         self.samples_revision = Some(samples.revision());
-        self.state.history = Arc::new(History::new(samples, range));
+        self.state.history = Arc::new(PastMetrics::new(samples, range));
     }
 
     fn handle_refresh_error(&mut self, error: &CloudError) {

@@ -10,12 +10,13 @@ use super::presence::announce;
 use super::upgrade::{Upgrade, adopt_former_clones};
 use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{ClusterSpec, Metric, Observation, Series, parse_releasing};
+use crate::findings::{Finding, findings, other_limits};
 use crate::journal::{Journal, JournalWriter};
 use crate::observe::{MetricSelection, Observer, Samples};
 use crate::policy::{Decision, ForecastMode, Policy, ScalingAction, ScalingMode, decide};
 use crate::scaling::{
-    Change, Finding, Nonces, Operation, OperationState, Reporter, Selection, delete_tags, expired_tags, findings,
-    has_recent_unused_tags, has_unfinished, other_limits, unused_tags,
+    Change, Nonces, Operation, OperationState, Reporter, Selection, delete_tags, expired_tags, has_recent_unused_tags,
+    has_unfinished, unused_tags,
 };
 
 /// How often the whole account is searched for unused tags.
@@ -76,7 +77,7 @@ pub struct Controller<C> {
     journal: Journal,
     next_tag_search: Option<Timestamp>,
     save_requests: Option<SaveRequests>,
-    /// Whether there may be clones of the first release that this controller has to adopt.
+    /// Whether there may be clones of version `2f7c62e` that this controller has to adopt.
     must_upgrade: bool,
 }
 
@@ -128,7 +129,7 @@ impl<C: Cloud> Controller<C> {
         Self { observer: self.observer.with_requests(requests), save_requests: Some(Arc::new(save)), ..self }
     }
 
-    /// Adopts the clones of the first release in the next evaluation, unless the policy only gives advice.
+    /// Adopts the clones of version `2f7c62e` in the next evaluation, unless the policy only gives advice.
     #[must_use]
     pub fn with_upgrade(self, is_allowed: bool) -> Self {
         Self { must_upgrade: is_allowed && self.policy.mode != ScalingMode::Advise, ..self }

@@ -10,9 +10,10 @@ use serde::ser::{Serialize, SerializeStruct, Serializer};
 
 use super::{ClusterState, ConnectionState};
 use crate::cloud::{CloudError, Usage, WrongClock};
-use crate::cluster::{DropletId, LogEntry, Sample, elapsed, format_duration, plural};
+use crate::cluster::{DropletId, Sample, ScalingRecord, elapsed, format_duration, plural};
+use crate::findings::{Finding, Level};
 use crate::policy::{Decision, Refusal};
-use crate::scaling::{Finding, Level, OperationKind, Outcome};
+use crate::scaling::{OperationKind, Outcome};
 use crate::text::clean;
 
 /// Older events are dropped.
@@ -110,7 +111,7 @@ pub enum EventKind {
         names: String,
     },
     /// Another process has scaled the cluster, or an earlier one.
-    Scaled(LogEntry),
+    Scaled(ScalingRecord),
     /// The number of serving droplets changed before this program started.
     ServingChanged {
         /// The number before.
@@ -342,8 +343,9 @@ impl ClusterState {
     /// Returns true if the log explains a change in the number of serving droplets.
     fn is_logged(&self, change: &Event) -> bool {
         let EventKind::ServingChanged { from, to } = change.kind else { return false };
-        let is_same =
-            |entry: &LogEntry| (entry.from < entry.to) == (from < to) && elapsed(entry.at, change.at) <= SAME_CHANGE;
+        let is_same = |entry: &ScalingRecord| {
+            (entry.from < entry.to) == (from < to) && elapsed(entry.at, change.at) <= SAME_CHANGE
+        };
         self.log.iter().any(|entry| entry.at <= change.at && is_same(entry))
     }
 

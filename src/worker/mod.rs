@@ -3,7 +3,7 @@
 //!
 //! [`start`] runs one `cluster_task` per cluster. `controller` reads a cluster and decides, `operation` runs operations, `release` drives a release,
 //! `changes` finds what is worth an [`Event`], `detail` fetches more about the droplet that is shown, and
-//! `upgrade` adopts clones of the first release.
+//! `upgrade` adopts clones of version `2f7c62e`.
 
 mod account;
 mod changes;
@@ -30,4 +30,9 @@ pub use operation::allows_next;
 pub use outage::{Outage, Retry};
 pub use release::{ReleaseEnd, ReleaseError};
 pub use start::{ClusterSetup, Handle, Setup, start};
-pub use state::{AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, History, Quantity};
+#[doc(hidden)]
+pub use state::PastMetrics as History;
+pub use state::{
+    AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, PastMetrics, Quantity,
+    cluster_flag,
+};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::cloud::{Cloud, RequestLog};
+use crate::cloud::{Cloud, RecentRequests};
 use crate::cluster::ClusterSpec;
 use crate::journal::Journal;
 use crate::observe::Observer;
@@ -37,7 +37,7 @@ impl<C: Cloud> OperationRunner<C> {
 
     /// Runs an operation until it ends. When `stop` resolves, it releases its lock and ends, and any controller can finish it.
     pub async fn run(self, operation: Operation, report: Reporter, stop: impl Future<Output = ()>) -> OperationState {
-        let log = RequestLog::default();
+        let log = RecentRequests::default();
         let cloud = Arc::new(self.cloud.with_log(&log));
         let observer = self.observer.with_cloud(Arc::clone(&cloud));
         let scaler = Scaler::new(cloud, self.spec, self.policy, self.nonces);

@@ -1,7 +1,6 @@
 //! Starts the worker: one task per cluster, which restarts after a crash, and one that forwards commands to them.
 
 use std::any::Any;
-
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;

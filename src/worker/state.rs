@@ -10,11 +10,12 @@ use jiff::{SignedDuration, Timestamp};
 use super::{AccountState, Event, Retry};
 use crate::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
 use crate::cluster::{
-    Bill, ClusterSpec, DropletId, Group, LabelledSeries, LogEntry, Metric, Observation, Series, Unit,
+    Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, ScalingRecord, Series, Unit,
 };
+use crate::findings::Finding;
 use crate::observe::Samples;
 use crate::policy::{Decision, Policy, Refusal};
-use crate::scaling::{Change, Finding, Operation, OperationState, Plan, PlanOptions};
+use crate::scaling::{Change, Operation, OperationState, Plan, PlanOptions};
 use crate::text::clean;
 
 /// Everything that a screen shows.
@@ -80,7 +81,7 @@ pub struct ClusterState {
     /// The last successful refresh.
     pub observation: Option<Arc<Observation>>,
     /// The history of the metrics.
-    pub history: Arc<History>,
+    pub history: Arc<PastMetrics>,
     /// The decision of autoscaling, even if it is off.
     pub decision: Option<Arc<Decision>>,
     /// The running operation, or the last one.
@@ -92,7 +93,7 @@ pub struct ClusterState {
     /// The events, oldest first.
     pub events: Arc<Vec<Event>>,
     /// The cluster's log: what has scaled it on any machine, the newest entry last.
-    pub log: Arc<Vec<LogEntry>>,
+    pub log: Arc<Vec<ScalingRecord>>,
     /// What the cluster costs this month. Only known for a cluster that someone looks at.
     pub bill: Option<Bill>,
     /// The current problems.
@@ -113,7 +114,7 @@ impl ClusterState {
             auto: false,
             connection: ConnectionState::Starting,
             observation: None,
-            history: Arc::new(History { range, ..History::default() }),
+            history: Arc::new(PastMetrics { range, ..PastMetrics::default() }),
             decision: None,
             operation: None,
             queued: None,
@@ -185,9 +186,16 @@ impl ConnectionState {
     }
 }
 
-/// The history of a cluster's metrics.
+/// Returns the flag that a suggested command needs to select this cluster, after a space.
+#[must_use]
+pub fn cluster_flag(state: &AppState, cluster: &ClusterState) -> String {
+    let is_needed = if cluster.group.is_some() { state.clusters.is_empty() } else { state.clusters.len() > 1 };
+    if is_needed { format!(" --cluster {}", shell_words::quote(&cluster.spec.name)) } else { String::new() }
+}
+
+/// The past values of a cluster's metrics, for charts.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct History {
+pub struct PastMetrics {
     /// Each metric of the load balancer, and the means over all droplets.
     pub cluster: BTreeMap<Metric, Series>,
     /// Each metric of each droplet.
@@ -198,7 +206,7 @@ pub struct History {
     pub range: Duration,
 }
 
-impl History {
+impl PastMetrics {
     pub(super) fn new(samples: &Samples, range: Duration) -> Self {
         Self {
             cluster: samples.cluster_series(),

@@ -1,11 +1,11 @@
-//! Adopts the clones that the first release created. They have no ownership tag, but its journal names them.
+//! Adopts the clones that version `2f7c62e` created. They have no ownership tag, but its journal names them.
 
 use crate::cloud::Cloud;
 use crate::cluster::{ClusterSpec, Droplet, Observation, Role, clone_number, short_list};
 use crate::journal::Journal;
 use crate::scaling::{AdoptError, Nonces, adopt, check_adoptable};
 
-/// What became of the clones of the first release.
+/// What became of the clones of version `2f7c62e`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Upgrade {
     /// There are none left to adopt.

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::simulated_api::Api;
 use crate::ssh::fleet::Fleet;
-use crate::tui::pty::Pty;
+use crate::tui::terminal::pty::Pty;
 
 const SCOPES: [&str; 3] = ["droplet:read", "load_balancer:read", "monitoring:read"];
 

@@ -12,7 +12,7 @@ use dropscale::tui::{Options, Task, fixtures};
 use dropscale::worker::{self, AccountSetup, AppState, ClusterSetup, Command, Handle, Setup};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::screen::{Screen, snapshot};
+use crate::tui::screen::{Screen, snapshot};
 
 const ROUND_TRIP: Duration = Duration::from_millis(100);
 const MINUTE: Duration = Duration::from_secs(60);

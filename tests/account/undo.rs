@@ -4,7 +4,7 @@ use dropscale::simulator::Scenario;
 use jiff::Timestamp;
 use serde_json::json;
 
-use crate::cli_cloud::run;
+use crate::commands::run;
 use crate::simulated_api::{Api, scenario};
 
 const OWNERSHIP: &str = "dropscale:clone:web:web";

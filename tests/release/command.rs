@@ -87,7 +87,7 @@ fn the_plan_names_snapshot_size_and_price() {
     site.run("deploy --size s-1vcpu-1gb --yes", 3).says("needs a disk of 50 GB");
     site.run("deploy Snap --yes", 2).says("did you mean \"snap\"?");
     site.api.world.with(|world| world.add_built_image("built", Flaw::None));
-    let (_, shown) = crate::cli_cloud::in_terminal(&site.api.url, &["deploy", "built"], "y\nn\n");
+    let (_, shown) = crate::commands::in_terminal(&site.api.url, &["deploy", "built"], "y\nn\n");
     assert!(shown.contains("take its place? [y/N]") && shown.contains("One more clone ($12.00/mo)"), "{shown}");
     assert!(site.api.is_unchanged());
 }

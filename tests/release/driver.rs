@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use dropscale::cluster::{Metric, Observation};
+use dropscale::findings::group_findings;
 use dropscale::policy::Policy;
-use dropscale::scaling::{Change, Deployment, OperationState, group_findings};
+use dropscale::scaling::{Change, Deployment, OperationState};
 use dropscale::simulator::Flaw;
 use dropscale::worker::ReleaseError;
 use tokio::time::{sleep, timeout};

@@ -188,3 +188,18 @@ async fn a_snapshot_that_the_configuration_names_already_is_tried_like_any_other
     bench.up().await;
     assert_eq!(bench.versions(), [OLD; 3]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn extra_allows_exactly_one_droplet_more_than_the_maximum() {
+    let mut bench = cluster(5, "");
+    (bench.configure().min, bench.configure().max) = (6, 6);
+    let mut most = 0;
+    let count = async {
+        loop {
+            most = most.max(bench.count());
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        }
+    };
+    bench.deploy_until("a --extra", count).await.succeeds();
+    assert_eq!((most, bench.count()), (7, 6));
+}

@@ -3,6 +3,7 @@
 //! a journal.
 
 mod cloud;
+mod library;
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +15,7 @@ use dropscale::config::{current_value, parse_str};
 use dropscale::tui::Theme;
 use serde_json::Value;
 
-use crate::cli_cloud::program;
+use crate::commands::program;
 use crate::simulated_api::Api;
 
 const NAMES: [&str; 5] = [

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cluster::Observation;
-use dropscale::scaling::{Change, Finding, Outcome, findings, has_unfinished};
+use dropscale::findings::{Finding, findings};
+use dropscale::scaling::{Change, Outcome, has_unfinished};
 use tokio::time::sleep;
 
 use super::bench::{Bench, automatic, pending};

@@ -1,4 +1,4 @@
-//! Bugs that the random trials in `tests/torture` have found.
+//! Bugs that the random runs in `tests/torture` have found.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
@@ -7,7 +7,6 @@ use std::time::Duration;
 use dropscale::cluster::{FailureClass, PROTECT_TAG};
 use dropscale::scaling::{Change, OperationState, Outcome, Phase, PhaseState, Refusal, Selection, has_unfinished};
 use dropscale::simulator::{ApiError, ApiFault, World};
-
 use tokio::time::sleep;
 
 use super::bench::{Bench, OWNERSHIP, automatic, by_hand, pending};

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use dropscale::cluster::Droplet;
-use dropscale::scaling::{Change, Finding, Outcome, PlanOptions, findings};
+use dropscale::findings::{Finding, findings};
+use dropscale::scaling::{Change, Outcome, PlanOptions};
 
 use super::bench::Bench;
 

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::TemporaryLimits;
-use dropscale::scaling::{Change, Finding, Operation, Outcome};
+use dropscale::findings::Finding;
+use dropscale::scaling::{Change, Operation, Outcome};
 
 use super::bench::Bench;
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use dropscale::cluster::{DropletId, Metric, Nonce};
+
 use dropscale::scaling::{Change, OperationKind, OperationState, Outcome, Phase, Selection};
 use dropscale::simulator::{ApiError, ApiFault, SimulatedCloud, World};
 use dropscale::worker::{Controller, Evaluation};
@@ -115,6 +116,17 @@ async fn the_only_healthy_droplet_is_not_removed_because_the_others_are_idle() {
     assert!(!bench.mutations().iter().any(|request| request.starts_with("DELETE /v2/droplets/")));
     let (look, _) = auto(&bench).await;
     assert!(look.decision.to_string().contains("the check itself may be wrong"), "{}", look.decision);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_last_healthy_droplet_is_not_even_removed_on_request() {
+    let bench = calm(&format!("{FAST}\ncluster = {{ clones = 1 }}"));
+    let base = id(&bench, &bench.spec.base_droplet);
+    bench.world.with(|world| world.set_unhealthy(base, true));
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    let down = bench.down().await;
+    assert!(matches!(&down.outcome, Some(Outcome::Refused(why)) if why.contains("minimum of 1")), "{down:#?}");
+    assert_eq!(bench.names(), ["web001"]);
 }
 
 #[tokio::test(start_paused = true)]

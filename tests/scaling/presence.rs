@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::scaling::Finding;
+use dropscale::findings::Finding;
 use tokio::time::sleep;
 
 use super::bench::Bench;

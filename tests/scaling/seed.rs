@@ -1,4 +1,4 @@
-//! Other faults of `scale.go`. `docs/architecture.md` lists them all.
+//! Other faults of `scale.go`. `docs/scale-go.md` lists them all.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use dropscale::cloud::digitalocean::{Client, ClientOptions};
 use dropscale::cluster::{ClusterSpec, Health, Marker, Metric, Observation, Problem};
+use dropscale::findings::{FindingKind, findings};
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::policy::{Policy, ScalingAction, decide};
-use dropscale::scaling::{Change, FindingKind, Outcome, delete_tags, expired_tags, findings};
+use dropscale::scaling::{Change, Outcome, delete_tags, expired_tags};
 use dropscale::simulator::{ApiError, ApiFault, Scenario, SimulatedCloud};
 use jiff::Timestamp;
 

@@ -2,7 +2,6 @@
 
 use dropscale::cloud::NewDroplet;
 use dropscale::cluster::{DropletSeries, LoadBalancerSeries};
-
 use dropscale::simulator::{LabelledSamples, Scenario, World};
 
 const NOW: i64 = 1_763_985_600;

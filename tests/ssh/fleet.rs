@@ -2,7 +2,6 @@
 //! connection to it gets its own `sshd`.
 
 use std::fmt::Write as _;
-use std::fs;
 use std::io::{self, BufRead, BufReader};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
@@ -10,15 +9,15 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, mpsc};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
 use portable_pty::CommandBuilder;
 use tempfile::TempDir;
 
-use crate::cli_cloud::program;
+use crate::commands::program;
 use crate::simulated_api::{Api, scenario};
-use crate::tui::pty::Pty;
+use crate::tui::terminal::pty::Pty;
 
 const SSHD: &str = "/usr/sbin/sshd";
 

@@ -5,7 +5,6 @@ use std::io::{Write, read_to_string};
 
 use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
-use rustix::fs::{CWD, Mode, mkfifoat};
 use serde_json::{Value, json};
 
 use super::fleet::{Fleet, LATER};
@@ -96,7 +95,7 @@ fn twenty_droplets_are_followed_while_some_hang_refuse_flood_disappear_and_join(
 #[test]
 fn nothing_keeps_running_on_a_droplet_after_the_program_is_killed() {
     let Some(fleet) = Fleet::start(0) else { return };
-    mkfifoat(CWD, fleet.path("base/pipe"), Mode::RWXU).unwrap();
+    assert!(std::process::Command::new("mkfifo").arg(fleet.path("base/pipe")).status().unwrap().success());
     let mut logs = fleet.spawn(&["logs", "-f", "--command", "echo started; exec >~/pipe; sleep 20; echo survived"]);
     logs.expect("started");
     let pipe = File::open(fleet.path("base/pipe")).unwrap();

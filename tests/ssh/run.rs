@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use rustix::fs::{CWD, Mode, mkfifoat};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
@@ -55,7 +54,7 @@ fn a_lost_connection_and_ctrl_c_are_reported() {
     let Some(fleet) = Fleet::start(1) else { return };
     for (name, expected) in [("base", "base: connection lost"), ("web001", "web001: interrupted")] {
         let pipe = fleet.path(name).join("pipe");
-        mkfifoat(CWD, &pipe, Mode::RWXU).unwrap();
+        assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
         let mut run = fleet.spawn(&["run", "--on", name, "--", "yes | head -c 9000000; cat ~/pipe"]);
         let _running = fs::File::create(&pipe).unwrap();
         if name == "base" {

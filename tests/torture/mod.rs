@@ -1,13 +1,13 @@
-//! Random trials: controllers, faults, kills, people and `scale.go`, all at once on one cluster. Each step and the final state
+//! Random runs: controllers, faults, kills, people and `scale.go`, all at once on one cluster. Each step and the final state
 //! are checked. A failing seed prints the command that repeats it.
 
-mod trial;
+mod run;
 
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
-use trial::Tally;
+use run::Tally;
 
 /// How many seeds to try.
 const SEEDS: u64 = 300;
@@ -22,7 +22,7 @@ fn nothing_is_lost_whatever_the_seed() {
             if seed >= SEEDS {
                 return sum;
             }
-            match trial::run(seed, false) {
+            match run::start(seed, false) {
                 Ok(tally) => sum = sum.and(tally),
                 Err(broken) => panic!("{broken}"),
             }
@@ -41,13 +41,13 @@ fn nothing_is_lost_whatever_the_seed() {
 #[test]
 fn a_seed_tells_everything_that_happens() {
     for seed in [1, 2, 3] {
-        let once = trial::run(seed, false).unwrap();
-        assert_eq!(once, trial::run(seed, false).unwrap());
+        let once = run::start(seed, false).unwrap();
+        assert_eq!(once, run::start(seed, false).unwrap());
     }
 }
 
 /// A person repairs the trial droplet of a snapshot that does not work, so that it is accepted.
 #[test]
 fn an_accepted_version_whose_clones_fail_names_the_way_out() {
-    trial::run(8536, false).unwrap_or_else(|broken| panic!("{broken}"));
+    run::start(8536, false).unwrap_or_else(|broken| panic!("{broken}"));
 }

@@ -1,10 +1,4 @@
-//! The terminal interface in a real pseudo-terminal, which `pty` provides. `session` tests the start, the end and the keys,
-//! `frames` what is written, and `mouse` the mouse, all with the fake worker in `actor`. `demo` and `cloud` run the real program.
+//! The interface: `screen` without a terminal, and `terminal` in a real one.
 
-mod actor;
-mod cloud;
-mod demo;
-mod frames;
-mod mouse;
-pub mod pty;
-mod session;
+pub mod screen;
+pub mod terminal;

@@ -11,8 +11,8 @@ use super::connection::Connection;
 use super::options::ClientOptions;
 use super::{pages, wire};
 use crate::cloud::{
-    Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, NewDroplet, NewLoadBalancer, RequestLog, Result,
-    ServerClock, SshKey, TagSummary, Usage, Window,
+    Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, NewDroplet, NewLoadBalancer, RecentRequests,
+    Result, ServerClock, SshKey, TagSummary, Usage, Window,
 };
 use crate::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Health, Image, InvoiceItem, LabelledSeries, LoadBalancer,
@@ -142,7 +142,7 @@ impl fmt::Debug for Client {
 }
 
 impl Cloud for Client {
-    fn with_log(&self, log: &RequestLog) -> Self {
+    fn with_log(&self, log: &RecentRequests) -> Self {
         Self { connection: self.connection.clone().with_log(log) }
     }
 

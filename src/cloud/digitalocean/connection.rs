@@ -13,7 +13,7 @@ use super::failure::{self, FailedRequest};
 use super::http::{Headers, Http, Response};
 use super::options::ClientOptions;
 use super::rate_limit::{Admission, Priority, RateLimiter};
-use crate::cloud::{ApiRequest, CloudError, CloudErrorKind, RequestLog, Result, SentRequest, ServerClock, Usage};
+use crate::cloud::{ApiRequest, CloudError, CloudErrorKind, RecentRequests, Result, SentRequest, ServerClock, Usage};
 use crate::text;
 
 /// The longest wait for the minute's limit: one minute and some margin.
@@ -31,7 +31,7 @@ pub struct Connection {
     clock: ServerClock,
     started_at: Instant,
     rate_limiter: Arc<Mutex<RateLimiter>>,
-    log: RequestLog,
+    log: RecentRequests,
 }
 
 /// A request that counts as in flight until this is dropped.
@@ -51,12 +51,12 @@ impl Connection {
             clock: ServerClock::new(options.clock.clone()),
             started_at: Instant::now(),
             rate_limiter: Arc::new(Mutex::new(RateLimiter::new(Usage::default().hour_limit, options.minute_limit))),
-            log: RequestLog::default(),
+            log: RecentRequests::default(),
             options,
         })
     }
 
-    pub fn with_log(self, log: &RequestLog) -> Self {
+    pub fn with_log(self, log: &RecentRequests) -> Self {
         Self { log: log.clone(), ..self }
     }
 

@@ -1,6 +1,7 @@
 //! `init`: sets up a cluster, starting from one droplet. It reads the account, proposes a cluster, creates what is missing after
 //! confirmation, and writes the configuration. `questions` asks for what cannot be read from the account, and `file` writes.
 
+mod args;
 mod file;
 mod questions;
 mod text;
@@ -9,27 +10,28 @@ mod undo;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+pub use args::InitArgs;
+use file::NewFile;
+use questions::Choices;
 use serde_json::json;
 use tokio::sync::Notify;
+pub use undo::undo;
 
 use super::scale::confirm;
-use crate::cli::{Global, InitArgs, OutputFormat};
 use crate::cloud::digitalocean::{Client, ClientOptions};
 use crate::cloud::{Cloud, CloudError, Window};
 use crate::cluster::{Droplet, DropletSeries, DropletStatus, Observation};
 use crate::config::{self, ClusterConfig, Config, Environment, Flags, NewCluster, Token, example_file};
 use crate::doctor::{Diagnosis, MissingScopes, SCOPES, clone_differences};
+use crate::findings::{Finding, FindingKind, findings};
 use crate::policy::Refusal;
 use crate::program::cluster_flags::ClusterFlags;
 use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::json::planned;
+use crate::program::options::{Global, OutputFormat};
 use crate::program::signals::Signals;
-use crate::scaling::{Finding, FindingKind, findings};
 use crate::setup::{Builder, Cluster, Configured, Inventory, Proposal, ProposalError, SetupError, SetupStep, Wanted};
-use file::NewFile;
-use questions::Choices;
-pub use undo::undo;
 
 /// A metrics agent that works has sent something within this time.
 const METRICS_WINDOW: Duration = Duration::from_secs(900);

@@ -2,13 +2,14 @@
 
 use std::fmt::Display;
 
-use crate::cli::{Global, InitArgs};
+use super::InitArgs;
 use crate::cloud::SshKey;
 use crate::cluster::Image;
 use crate::config::{self, ClusterConfig, Environment, Flags, NewCluster};
 use crate::policy::Policy;
 use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
+use crate::program::options::Global;
 use crate::setup::{Candidate, Configured, Inventory, Proposal, ProposalError, Wanted, Wishes, propose};
 use crate::suggest::nearest;
 

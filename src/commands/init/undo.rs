@@ -4,13 +4,14 @@ use std::fmt::Write;
 
 use serde_json::json;
 
-use crate::cli::{InitArgs, OutputFormat};
+use super::InitArgs;
 use crate::cluster::{ClusterSpec, Observation, plural};
 use crate::commands::pause::show_dry_run;
 use crate::commands::scale::confirm;
 use crate::commands::text;
 use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
+use crate::program::options::OutputFormat;
 use crate::program::session::{Session, random_nonces};
 use crate::scaling::{Departure, LeaveError};
 use crate::setup::SNAPSHOT_MONTHLY_PER_GB;

@@ -9,9 +9,9 @@ use super::StatusOutput;
 use crate::cloud::CloudError;
 use crate::cluster::{Member, Metric, plural};
 use crate::commands::text;
+use crate::findings::{group_findings, watched_findings};
 use crate::program::console::{Ink, Style, safe};
 use crate::program::subject::{Subject, WatchedGroup};
-use crate::scaling::{group_findings, watched_findings};
 
 const METRICS: [Metric; 4] = [Metric::Errors, Metric::Cpu, Metric::Memory, Metric::Disk];
 

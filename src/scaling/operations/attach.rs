@@ -6,6 +6,7 @@ use crate::cluster::{
     ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member, Membership, Observation,
     PROTECT_TAG, RETIRED_TAG, ROLLING_TAG, plural, short_list,
 };
+use crate::findings::attach_command;
 use crate::policy::{NotChanged, Refusal, ScalingAction};
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::scaling::result::{Achievement, Done, DropletResult, Stop};
@@ -35,7 +36,7 @@ const ATTACHED: Achievement = Achievement::new(["gets requests again", "get requ
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, .. } = *context;
     let balancer = observation.require_load_balancer(spec)?;
-    let member = context.find_managed(id, |_| command(balancer, id))?;
+    let member = context.find_managed(id, |_| attach_command(balancer, id))?;
     let droplet = &member.droplet;
     let refuse = |why| Err(Refusal::NotChanged { name: droplet.name.clone(), why });
     if member.is_off() {
@@ -90,14 +91,6 @@ fn requests(droplet: &Droplet, balancer: &LoadBalancer, spec: &ClusterSpec) -> V
     }
     requests.extend(droplet.has_tag(RETIRED_TAG).then(|| ApiRequest::untag_droplet(RETIRED_TAG, id)));
     requests
-}
-
-/// Returns the command that puts a droplet behind the load balancer.
-pub fn command(balancer: &LoadBalancer, id: DropletId) -> String {
-    match &balancer.membership {
-        Membership::ById => format!("doctl compute load-balancer add-droplets {} --droplet-ids {id}", balancer.id),
-        Membership::ByTag(tag) => format!("doctl compute droplet tag {id} --tag-name {tag}"),
-    }
 }
 
 impl<C: Cloud> Run<C> {

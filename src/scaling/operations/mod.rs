@@ -12,22 +12,19 @@ mod replace;
 mod roll;
 mod up;
 
-use crate::cloud::Cloud;
-use crate::cluster::{ClusterSpec, DropletId, Member, Observation, TemporaryLimits};
-use crate::policy::{Policy, Refusal};
-use crate::release::Deployment;
+pub use down::removal_requests;
+pub use recover::{has_unfinished, unfinished_clones};
+pub use roll::RollingTask;
+pub use up::new_droplet;
 
 use super::plan::PlanContext;
 use super::result::{DropletResult, Stop};
 use super::run::Run;
 use super::{OperationKind, Plan, PlanOptions};
-
-pub(super) use attach::command as attach_command;
-pub use down::removal_requests;
-pub(super) use power_on::command as power_on_command;
-pub use recover::{has_unfinished, unfinished_clones};
-pub use roll::RollingTask;
-pub use up::new_droplet;
+use crate::cloud::Cloud;
+use crate::cluster::{ClusterSpec, DropletId, Member, Observation, TemporaryLimits};
+use crate::policy::{Policy, Refusal};
+use crate::release::Deployment;
 
 /// What an operation changes.
 #[derive(Debug, Clone, PartialEq, Eq)]

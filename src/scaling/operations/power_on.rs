@@ -2,6 +2,7 @@
 
 use crate::cloud::{ApiRequest, Cloud, CloudError};
 use crate::cluster::{Droplet, DropletId, DropletStatus, FailureClass, Member, Observation, format_duration};
+use crate::findings::power_on_command;
 use crate::policy::{NotChanged, Refusal, ScalingAction};
 use crate::scaling::plan::PlanContext;
 use crate::scaling::result::{Achievement, Done, DropletResult, Stop};
@@ -29,18 +30,13 @@ const ON: Achievement = Achievement::new(["is on"; 2]);
 
 /// Plans to power this droplet on.
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
-    let member = context.find_managed(id, |_| command(id))?;
+    let member = context.find_managed(id, |_| power_on_command(id))?;
     if !member.is_off() {
         return Err(Refusal::NotChanged { name: member.droplet.name.clone(), why: NotChanged::On });
     }
     context.check_unlocked()?;
     let text = format!("Power {} (id {id}) on. It was billed while it was off, too.", member.droplet.name);
     Ok(context.plan_one(Change::PowerOn(id), member, text, vec![ApiRequest::power_on(id)]))
-}
-
-/// Returns the command that powers a droplet on.
-pub fn command(id: DropletId) -> String {
-    format!("doctl compute droplet-action power-on {id}")
 }
 
 impl<C: Cloud> Run<C> {

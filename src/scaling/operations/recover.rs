@@ -2,11 +2,10 @@
 //! intended. A clone that was being added is brought into service if there is still time and room, and removed otherwise. A
 //! clone that was being removed is removed, and a droplet that was out for a command is put back.
 //! Clones without such a tag are left alone, whatever their state.
-//! This includes the operations of the first release, and additions that had to wait until DigitalOcean created the clone.
+//! This includes the operations of version `2f7c62e`, and additions that had to wait until DigitalOcean created the clone.
 
 use futures::future;
 
-use super::down::REMOVED;
 use super::replace::is_broken;
 use crate::cloud::Cloud;
 use crate::cluster::{
@@ -16,6 +15,7 @@ use crate::cluster::{
 use crate::policy::{Refusal, ScalingAction};
 use crate::release::Rollout;
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
+use crate::scaling::removal::REMOVED;
 use crate::scaling::result::{DropletResult, Stop};
 use crate::scaling::run::{Remains, Run};
 use crate::scaling::work::{DropletWork, TaggedClone};
@@ -131,7 +131,7 @@ impl<C: Cloud> Run<C> {
         Ok(results)
     }
 
-    /// Completes the tags of a clone of the first release, so that it is one of ours from now on.
+    /// Completes the tags of a clone of version `2f7c62e`, so that it is one of ours from now on.
     async fn add_missing_tags(&self, id: DropletId) -> Result<(), Stop> {
         let start = self.start();
         let Some(droplet) = start.read(|| self.cloud.droplet(id)).await? else { return Ok(()) };
@@ -141,7 +141,7 @@ impl<C: Cloud> Run<C> {
         Ok(())
     }
 
-    /// Deletes the tag that the first release puts on clones that lose the cluster's tag, unless another one still needs it.
+    /// Deletes the tag that version `2f7c62e` puts on clones that lose the cluster's tag, unless another one still needs it.
     async fn delete_leaving_tag(&self, clones: &[Droplet]) {
         let tag = legacy::leaving_tag(&self.spec.tag);
         if !clones.iter().any(|clone| clone.has_tag(&tag)) {

@@ -10,15 +10,14 @@ use crate::cluster::{
     ClusterSpec, Cost, Droplet, DropletId, FailureClass, Image, LoadBalancer, MAX_NEW_DROPLETS, Membership,
     Observation, OperationTag, Role, elapsed, free_clone_names,
 };
+use crate::findings::firewall_gaps;
 use crate::policy::{NotRemovable, Refusal, ScalingAction};
-use crate::scaling::findings::firewall_gaps;
 use crate::scaling::plan::{PlanContext, PlannedDroplets, format_price, with_lock};
+use crate::scaling::removal::{KEPT, REMOVED};
 use crate::scaling::result::{Achievement, Done, DropletResult, HOW_TO_FINISH, Stop};
 use crate::scaling::run::{Remains, Run, lock};
 use crate::scaling::work::{DropletWork, TaggedClone};
 use crate::scaling::{Change, OperationKind, Phase, Plan, PlanOptions};
-
-use super::down::{KEPT, REMOVED};
 
 impl OperationKind {
     /// Adds clones.

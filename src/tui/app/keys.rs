@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use super::App;
 use crate::cluster::{DropletId, Role};
+use crate::findings::Level;
 use crate::keymap::KeyAction;
-use crate::scaling::{Level, OperationKind};
+use crate::scaling::OperationKind;
 use crate::tui::overlays::{
     Confirm, Help, LimitsDialog, Question, SnapshotList, choose_copy, choose_export, confirm, palette, take_back,
 };

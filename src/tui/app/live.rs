@@ -1,8 +1,8 @@
 //! Starts and stops the live samples, and passes them to the pages.
 
 use super::{App, LIVE};
+use crate::findings::Level;
 use crate::live::LiveBatch;
-use crate::scaling::Level;
 use crate::tui::live::Live;
 use crate::tui::live_feed::LiveRequest;
 use crate::tui::view::{Effect, Task};

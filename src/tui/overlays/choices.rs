@@ -2,8 +2,8 @@
 
 use super::{List, ListEntry};
 use crate::column::Column;
+use crate::findings::Level;
 use crate::keymap::KeyContext;
-use crate::scaling::Level;
 use crate::text::capitalize;
 use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Settings, Task};

@@ -11,9 +11,10 @@ use ratatui::widgets::Padding;
 
 use crate::cloud::ApiRequest;
 use crate::cluster::{DropletId, plural};
+use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::policy::{Refusal, ScalingAction};
-use crate::scaling::{Change, Level, Operation, OperationKind, Plan, PlannedDroplets, Selection};
+use crate::scaling::{Change, Operation, OperationKind, Plan, PlannedDroplets, Selection};
 use crate::text::capitalize;
 use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
 use crate::tui::widgets::{RunningOperation, boxed_panel, overlay_area, scrollbar, scrolled_text, wrap};

@@ -1,9 +1,8 @@
 //! A list in front of the page: the command palette, the columns, and every other choice.
 
-use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::{Line, Span};
-use ratatui::widgets;
+use ratatui::{Frame, widgets};
 use tui_input::{Input, InputRequest};
 use unicode_width::UnicodeWidthStr;
 

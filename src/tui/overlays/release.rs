@@ -9,8 +9,9 @@ use tui_input::InputRequest;
 
 use super::{Confirm, List, ListEntry, Question};
 use crate::cluster::{Image, elapsed};
+use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
-use crate::scaling::{Change, Deployment, Level};
+use crate::scaling::{Change, Deployment};
 use crate::tui::format::age;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::worker::ClusterState;

@@ -12,8 +12,9 @@ use crate::cloud::ActionStatus;
 use crate::cluster::{
     DropletId, LabelledSeries, Member, Metric, Role, Unit, dollars, elapsed, format_duration, is_reserved_tag,
 };
+use crate::findings::Level;
 use crate::keymap::KeyAction;
-use crate::scaling::{Level, OperationKind};
+use crate::scaling::OperationKind;
 use crate::tui::export::Records;
 use crate::tui::format::{UNKNOWN, age, date};
 use crate::tui::overlays::confirm;

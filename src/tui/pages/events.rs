@@ -9,7 +9,7 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{List, ListState};
 use serde_json::json;
 
-use crate::cluster::{LogEntry, Metric};
+use crate::cluster::{Metric, ScalingRecord};
 use crate::keymap::KeyAction;
 use crate::policy::ScalingAction;
 use crate::text::contains_ignoring_case;
@@ -53,7 +53,7 @@ fn symbol(context: &Context, event: &Event) -> (&'static str, Style) {
     match &event.kind {
         EventKind::OperationStarted { kind, .. } if kind.direction == ScalingAction::Up => ("▲", theme.capacity),
         EventKind::OperationStarted { kind, .. } if kind.direction == ScalingAction::Down => ("▼", theme.capacity),
-        EventKind::Scaled(LogEntry { from, to, .. }) | EventKind::ServingChanged { from, to } => {
+        EventKind::Scaled(ScalingRecord { from, to, .. }) | EventKind::ServingChanged { from, to } => {
             (if to > from { "▲" } else { "▼" }, theme.capacity)
         }
         _ => theme.level(event.level()),

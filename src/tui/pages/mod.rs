@@ -40,8 +40,8 @@ mod tests {
     use std::sync::Arc;
 
     use crate::cluster::Problem;
+    use crate::findings::{Finding, FindingKind};
     use crate::keymap::{KeyAction, Keymap};
-    use crate::scaling::{Finding, FindingKind};
     use crate::tui::fixtures::{self, Fixture};
     use crate::tui::widgets::Autoscaler;
     use crate::tui::{App, Options};

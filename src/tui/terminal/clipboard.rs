@@ -60,8 +60,9 @@ impl Multiplexer {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use proptest::prelude::*;
+
+    use super::*;
 
     #[test]
     fn each_multiplexer_gets_its_own_sequence() {

@@ -7,15 +7,13 @@ mod signals;
 mod tty;
 
 use std::io::{self, Write};
-use std::panic;
 use std::process::Command;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
-
-use ratatui::layout::Size;
-use ratatui::{Frame, Terminal};
+use std::{panic, thread};
 
 pub use clipboard::Multiplexer;
+use ratatui::layout::Size;
+use ratatui::{Frame, Terminal};
 use screen::Screen;
 pub use signals::{
     Control, HANGUP, exit_code, has_shell, read_input, stop_job, stop_self, watch_hangup, watch_signals,

@@ -1,11 +1,9 @@
 //! Receives input, signals and the loss of the terminal. Each has its own thread, because the main thread may be stuck in a
 //! write to a terminal that does not read. In that case the process is ended from here, after the terminal's modes are restored.
 
-use std::io;
-use std::process;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
+use std::{io, process, thread};
 
 use crossterm::event::Event;
 use nix::unistd::{getppid, getsid};

@@ -6,7 +6,10 @@ mod panels;
 
 use std::time::Duration;
 
+pub use columns::ColumnSet;
+use columns::{SPACING, value_width};
 use jiff::Timestamp;
+pub use panels::PanelGrid;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize;
@@ -19,17 +22,14 @@ use super::plot::Plot;
 use super::{Period, RowSelection, Value, end_with, panel, scrollbar, value};
 use crate::cluster::{Busy, Member, Metric, Oddity, Outliers, Role, Scope, dollars, elapsed};
 use crate::column::Column;
+use crate::findings::FindingKind;
 use crate::live::{Anomaly, Gauge, ProgramUsage};
-use crate::scaling::FindingKind;
 use crate::ssh::check_running;
 use crate::tui::export::Records;
 use crate::tui::format::{UNKNOWN, age, fit, fit_name};
 use crate::tui::status::{Status, stale_for};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
-pub use columns::ColumnSet;
-use columns::{SPACING, value_width};
-pub use panels::PanelGrid;
 
 /// The most droplets for which the page reserves rows before they exist.
 const MAX_RESERVED: usize = 8;

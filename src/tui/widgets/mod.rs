@@ -14,15 +14,6 @@ mod progress;
 mod selection;
 pub mod value;
 
-use ratatui::Frame;
-use ratatui::layout::{Constraint, Rect};
-use ratatui::style::{Color, Modifier, Style, Stylize};
-use ratatui::text::{Line, Span};
-use ratatui::widgets::{
-    Block, BorderType, Borders, Clear, Padding, Paragraph, Scrollbar, ScrollbarOrientation, ScrollbarState,
-};
-use unicode_width::UnicodeWidthStr;
-
 pub use autoscaler::Autoscaler;
 pub use charts::Charts;
 pub use cursor::TimeCursor;
@@ -31,7 +22,15 @@ pub use graph::Graph;
 pub use period::{Period, end_with};
 pub use programs::{draw_program_totals, draw_programs};
 pub use progress::RunningOperation;
+use ratatui::Frame;
+use ratatui::layout::{Constraint, Rect};
+use ratatui::style::{Color, Modifier, Style, Stylize};
+use ratatui::text::{Line, Span};
+use ratatui::widgets::{
+    Block, BorderType, Borders, Clear, Padding, Paragraph, Scrollbar, ScrollbarOrientation, ScrollbarState,
+};
 pub use selection::RowSelection;
+use unicode_width::UnicodeWidthStr;
 pub use value::Value;
 
 use super::Theme;

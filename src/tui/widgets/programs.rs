@@ -10,7 +10,6 @@ use ratatui::widgets::{Row, Table};
 use crate::cluster::Metric;
 use crate::column::Column;
 use crate::live::{LiveSample, ProgramTotal, ProgramUsage, format_bytes, sum_programs};
-
 use crate::tui::view::Context;
 
 /// The kernel keeps 15 characters of a name.

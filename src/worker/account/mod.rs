@@ -11,19 +11,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
+pub use state::{AccountSetup, AccountState};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep};
 
 use super::changes::Changes;
 use super::detail_schedule::DetailSchedule;
-use super::{AppState, ClusterState, Command, ConnectionState, DropletDetail, EventKind, History, Outage, event};
+use super::{AppState, ClusterState, Command, ConnectionState, DropletDetail, EventKind, Outage, PastMetrics, event};
 use crate::backtest::savings::{NoEstimate, Savings};
 use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{DropletId, Group, GroupId, PoolEvent, Resources, Timing};
+use crate::findings::{Level, watched_findings};
 use crate::observe::{Allowance, Gap, MetricResponses, WatchedMetrics, listing_requests};
-use crate::scaling::{Level, watched_findings};
-pub use state::{AccountSetup, AccountState};
 
 /// How often the task checks what is due. It also is the shortest time between two batches, so that scrolling costs little.
 const TICK: Duration = Duration::from_secs(1);
@@ -244,7 +244,7 @@ impl<C: Cloud> AccountTask<C> {
             if self.focus == Some(index) {
                 let memory = self.memories.entry(index).or_default();
                 cluster.history =
-                    Arc::new(History::new(&self.metrics.samples(&observation, &memory.pool_history), self.range));
+                    Arc::new(PastMetrics::new(&self.metrics.samples(&observation, &memory.pool_history), self.range));
                 for kind in memory.changes.find_watched(&observation, &findings) {
                     event::record(cluster, observation.at, kind);
                 }

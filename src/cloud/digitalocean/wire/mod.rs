@@ -7,12 +7,11 @@ mod pool;
 mod resources;
 mod series;
 
-use serde::de::DeserializeOwned;
-use serde_json::Value;
-
 pub use droplet::Droplet;
 pub use pool::{Pool, PoolEvent, PoolMember};
 pub use resources::{Account, Action, Firewall, Image, InvoiceItem, LoadBalancer, Size, Tag};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 pub use series::parse as parse_series;
 
 /// Converts an item of the API. The error names the item.

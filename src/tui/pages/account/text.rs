@@ -10,7 +10,7 @@ use ratatui::widgets::Paragraph;
 
 use crate::backtest::savings::Savings;
 use crate::cluster::{Cost, DropletId, Group, dollars, plural, short_list};
-use crate::scaling::{FindingGroup, group_findings};
+use crate::findings::{FindingGroup, group_findings};
 use crate::tui::format::{fit, monthly};
 use crate::tui::status::connection_problem;
 use crate::tui::view::Context;

@@ -7,11 +7,14 @@ mod rows;
 
 use std::time::Duration;
 
+use buffer::{LineFilter, LogBuffer, MAX_LINES};
 use jiff::{SignedDuration, Timestamp};
+use notices::Notices;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
+use rows::LogColumns;
 use serde_json::json;
 
 use crate::cluster::{DropletId, Member, plural};
@@ -23,9 +26,6 @@ use crate::tui::log_feed::LogRequest;
 use crate::tui::overlays::{Filter, LineDetails, List, ListEntry};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{RowSelection, panel, wrap};
-use buffer::{LineFilter, LogBuffer, MAX_LINES};
-use notices::Notices;
-use rows::LogColumns;
 
 /// How far the page goes back. The API reports a problem minutes after its cause.
 const PAST: Duration = Duration::from_secs(600);

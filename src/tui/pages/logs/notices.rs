@@ -7,8 +7,8 @@ use std::sync::Arc;
 use ratatui::text::{Line, Span};
 
 use crate::cluster::short_list;
+use crate::findings::Level;
 use crate::logs::{LogNotice, LogOrigin, MAX_DROPLETS};
-use crate::scaling::Level;
 use crate::tui::Theme;
 
 /// Removed droplets would add up while the page is open for days.

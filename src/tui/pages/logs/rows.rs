@@ -3,8 +3,8 @@
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
+use crate::findings::Level;
 use crate::logs::{LogLine, LogOrigin, Severity};
-use crate::scaling::Level;
 use crate::text::find_ignoring_ascii_case;
 use crate::tui::Theme;
 use crate::tui::format::{clock, fit, fit_name};

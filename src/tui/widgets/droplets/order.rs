@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use super::{busiest_program, public_address, version};
 use crate::cluster::{Health, Member, Outliers};
 use crate::column::Column;
-use crate::scaling::Level;
+use crate::findings::Level;
 use crate::text::contains_ignoring_case;
 use crate::tui::status::Status;
 use crate::tui::view::Context;

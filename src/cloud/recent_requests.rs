@@ -1,0 +1,58 @@
+//! Records the requests of an operation for the journal: those that change something and those that fail, with the
+//! request ids that DigitalOcean's support asks for.
+
+use std::collections::VecDeque;
+use std::mem;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use serde::{Deserialize, Serialize};
+
+/// Only the last requests are kept until [`RecentRequests::take`] is called.
+const MAX_REQUESTS: usize = 64;
+
+/// A request that was sent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SentRequest {
+    /// Method and path, such as `POST /v2/droplets`.
+    pub request: String,
+    /// The HTTP status, if there was a response.
+    pub status: Option<u16>,
+    /// The request id from the response.
+    pub id: Option<String>,
+}
+
+/// The last requests. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct RecentRequests(Arc<Mutex<VecDeque<SentRequest>>>);
+
+impl RecentRequests {
+    /// Adds a request.
+    pub fn add(&self, request: SentRequest) {
+        let mut requests = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if requests.len() == MAX_REQUESTS {
+            requests.pop_front();
+        }
+        requests.push_back(request);
+    }
+
+    /// Returns the requests since the last call and empties the log.
+    #[must_use]
+    pub fn take(&self) -> Vec<SentRequest> {
+        mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner)).into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_last_requests_are_kept() {
+        let log = RecentRequests::default();
+        let sent = |number: u32| SentRequest { request: number.to_string(), status: Some(202), id: None };
+        (0..1000).for_each(|number| log.clone().add(sent(number)));
+        let kept = log.take();
+        assert_eq!((kept.len(), kept[MAX_REQUESTS - 1].request.as_str()), (MAX_REQUESTS, "999"));
+        assert_eq!(log.take(), []);
+    }
+}

@@ -1,0 +1,53 @@
+//! The arguments of `init`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+/// The arguments of `init`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags")]
+pub struct InitArgs {
+    /// Ask nothing, and create what is missing. Without a terminal, `init` alone only writes a template
+    #[arg(short, long)]
+    pub yes: bool,
+    /// The droplet that new droplets will be copies of, by name or ID [default: the only suitable one]
+    #[arg(long, value_name = "NAME|ID")]
+    pub droplet: Option<String>,
+    /// The load balancer, by name or ID. It is created if it does not exist [default: the droplet's]
+    #[arg(long, value_name = "NAME|ID")]
+    pub load_balancer: Option<String>,
+    /// The snapshot, by name or ID. It is taken if it does not exist [default: the droplet's newest]
+    #[arg(long, value_name = "NAME|ID")]
+    pub snapshot: Option<String>,
+    /// The tag of the cluster's droplets [default: chosen by the droplet's name]
+    #[arg(long)]
+    pub tag: Option<String>,
+    /// The prefix of the names of new droplets [default: the tag]
+    #[arg(long)]
+    pub prefix: Option<String>,
+    /// The maximum number of droplets [default: 5]
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1000))]
+    pub max: Option<u16>,
+    /// The port on which the droplet answers HTTP, for a new load balancer [default: 80]
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..))]
+    pub port: Option<u16>,
+    /// The path that answers with status 200 on a healthy droplet, for a new load balancer [default: /]
+    #[arg(long, value_name = "PATH")]
+    pub health_path: Option<String>,
+    /// Shut the droplet down while its snapshot is taken, and power it on again
+    #[arg(long)]
+    pub power_off: bool,
+    /// Take the settings from the .env file of scale.go
+    #[arg(long, value_name = "FILE")]
+    pub from_env: Option<PathBuf>,
+    /// Print a configuration with all settings, and do nothing else
+    #[arg(long)]
+    pub print: bool,
+    /// Remove the tags that dropscale keeps for the cluster. Droplets, snapshots and the load balancer stay
+    #[arg(long, conflicts_with_all = ["droplet", "load_balancer", "snapshot", "tag", "prefix", "max", "port", "health_path", "power_off", "from_env", "print"])]
+    pub undo: bool,
+    /// With --undo: keep the clones as ordinary droplets
+    #[arg(long, requires = "undo")]
+    pub keep_clones: bool,
+}

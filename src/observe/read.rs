@@ -1,0 +1,135 @@
+//! Reads droplets, tags, load balancer and health: everything that an operation needs.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{self, OptionFuture};
+
+use super::assemble::{assemble, read_release};
+use super::{Observer, health, resolve, trial};
+use crate::cloud::{Cloud, CloudError, Window};
+use crate::cluster::{ClusterSpec, Droplet, DropletId, Health, LostTags, Member, Observation, Role, legacy};
+
+/// How often clones are searched for that only a tag of version `2f7c62e` leads to.
+const LEGACY_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
+
+impl<C: Cloud> Observer<C> {
+    /// Reads droplets, tags and load balancer, without metrics.
+    pub async fn read(&mut self) -> Result<Observation, CloudError> {
+        let (cloud, spec) = (Arc::clone(&self.cloud), Arc::clone(&self.spec));
+        let droplets = Box::pin(read_droplets(&*cloud, &spec, self.is_large));
+        let leaving_tag = legacy::leaving_tag(&spec.tag);
+        let is_search_due = self.next_legacy_search.is_none_or(|next| cloud.clock().now() >= next);
+        let leaving = OptionFuture::from(is_search_due.then(|| cloud.droplets(&leaving_tag)));
+        let resolved = Box::pin(self.names.resolve(&*cloud, &spec));
+        let tags =
+            OptionFuture::from(self.tags.is_due(cloud.clock().now()).then(|| self.tags.try_read(&*cloud, &spec)));
+        let (droplets, leaving, resolved, tags) = future::join4(droplets, leaving, resolved, tags).await;
+        let mut droplets = droplets?;
+        if let Some(leaving) = leaving.transpose()? {
+            if leaving.is_empty() {
+                self.next_legacy_search = cloud.clock().now().checked_add(LEGACY_SEARCH_INTERVAL).ok();
+            }
+            add_missing(&mut droplets, leaving);
+        }
+        self.is_large = droplets.len() > Observation::DROPLETS_PER_REQUEST;
+        let resolved = resolved?;
+        if self.tags.compare(&droplets, &spec) && tags.is_none() {
+            self.tags.try_read(&*cloud, &spec).await;
+        }
+        let mut observation = assemble(&spec, cloud.clock().now(), droplets, resolved);
+        if !self.tags.is_known() && may_have_lost_release(&observation) {
+            self.tags.read(&*cloud, &spec).await?;
+        }
+        (self.base, observation.requests_left) = (observation.base, Some(cloud.usage().hour_left));
+        let unused = self.tags.unused();
+        observation.lost = LostTags::find(&unused, &observation, &spec);
+        if observation.lost != LostTags::default() {
+            // It can be settled without a change on the base droplet.
+            self.tags.expire();
+        }
+        read_release(&mut observation, &unused, &spec);
+        Box::pin(self.names.resolve_version(&*cloud, &spec, &mut observation)).await?;
+        self.fill_in_health(&mut observation);
+        Ok(observation)
+    }
+
+    /// Reads what the start of a release is checked against: also all sizes and images, and the account's other droplets.
+    pub async fn read_for_release(&mut self) -> Result<Observation, CloudError> {
+        self.names = self.names.fork();
+        let mut observation = self.read_with_health().await?;
+        let cloud = &*self.cloud;
+        let (sizes, images, droplets) =
+            future::join3(cloud.sizes(), cloud.private_images(), cloud.all_droplets()).await;
+        let window = Window { start: observation.at - self.spec.timing.metrics_step * 5, end: observation.at };
+        // Only the plan needs them, so that going back works without.
+        observation.responses =
+            trial::read_responses(cloud, &observation, window, self.spec.timing.metrics_step, false).await.ok();
+        observation.clone_sizes = resolve::or_none(sizes)?;
+        observation.snapshots = resolve::merge(&observation.snapshots, resolve::or_none(images)?);
+        let members: BTreeSet<DropletId> = observation.members.iter().map(|member| member.droplet.id).collect();
+        observation.other_droplets = Some(droplets?.iter().filter(|droplet| !members.contains(&droplet.id)).count());
+        Ok(observation)
+    }
+
+    /// Like [`Self::read`], with current health checks, for removals. If the token may not read them, the last known ones
+    /// count.
+    pub async fn read_with_health(&mut self) -> Result<Observation, CloudError> {
+        let mut observation = self.read().await?;
+        if let Some(balancer) = &observation.load_balancer {
+            let droplets: Vec<&Droplet> = observation.members.iter().map(|m| &m.droplet).collect();
+            let step = self.spec.timing.metrics_step;
+            match health::fetch(&*self.cloud, &balancer.id, &droplets, step).await {
+                Ok(health) => self.health = health,
+                Err(error) if error.is_transient() => return Err(error),
+                Err(_) => {}
+            }
+            self.fill_in_health(&mut observation);
+            match Box::pin(self.trial.read(&*self.cloud, &observation, &self.spec)).await {
+                Ok(trial) => observation.trial = trial,
+                Err(error) if error.is_transient() => return Err(error),
+                Err(_) => {}
+            }
+        }
+        Ok(observation)
+    }
+
+    /// Adds the health checks to an observation. A clone that is being added has no health yet.
+    pub(super) fn fill_in_health(&self, observation: &mut Observation) {
+        for member in &mut observation.members {
+            let checked = self.health.get(&member.droplet.id).filter(|_| !member.is_pending());
+            member.health = checked.map_or(Health::Unknown, |checked| checked.health);
+            member.failing_since = checked.and_then(|checked| checked.failing_since);
+        }
+    }
+}
+
+/// Returns the droplets with the cluster's tag, and its clones without it, which are still billed.
+async fn read_droplets(cloud: &impl Cloud, spec: &ClusterSpec, is_large: bool) -> Result<Vec<Droplet>, CloudError> {
+    let ownership = spec.ownership_tag();
+    let tagged = cloud.droplets(&spec.tag);
+    let (mut droplets, clones) = if is_large {
+        // The list of clones takes several requests, and is only needed if some clones are not in the first list.
+        let (tagged, clones) = future::try_join(tagged, cloud.count_tagged(&ownership)).await?;
+        let known = tagged.iter().filter(|droplet| droplet.is_owned(spec)).count();
+        (tagged, if clones == known as u64 { Vec::new() } else { cloud.droplets(&ownership).await? })
+    } else {
+        future::try_join(tagged, cloud.droplets(&ownership)).await?
+    };
+    add_missing(&mut droplets, clones);
+    Ok(droplets)
+}
+
+/// Returns true if there is no release, although a clone does not have the configured snapshot.
+fn may_have_lost_release(observation: &Observation) -> bool {
+    let configured = observation.snapshot.as_ref().map(|image| image.id);
+    let is_other = |member: &Member| member.role == Role::Clone && observation.image_of(member) != configured;
+    observation.release.is_none() && observation.members.iter().any(is_other)
+}
+
+/// Adds the droplets that are not in the list yet.
+fn add_missing(droplets: &mut Vec<Droplet>, others: Vec<Droplet>) {
+    let known: BTreeSet<DropletId> = droplets.iter().map(|d| d.id).collect();
+    droplets.extend(others.into_iter().filter(|d| !known.contains(&d.id)));
+}

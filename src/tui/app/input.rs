@@ -1,0 +1,88 @@
+//! Passes keys, text and clicks to the view in front.
+
+use crossterm::event::{Event, KeyEvent, KeyEventKind, MouseEventKind};
+use tui_input::InputRequest;
+
+use super::App;
+use crate::findings::Level;
+use crate::keymap::{KeyAction, KeyContext};
+use crate::text::clean;
+use crate::tui::overlays::edit_request;
+use crate::tui::view::{Target, Task};
+
+impl App {
+    /// Handles input. Returns what the event loop has to do.
+    pub fn handle_event(&mut self, event: &Event) -> Vec<Task> {
+        self.update_time();
+        match event {
+            Event::Key(key) if key.kind != KeyEventKind::Release => self.handle_key(key),
+            // Another program may have left the mouse on.
+            Event::Mouse(mouse) if self.shared.options.mouse => self.handle_mouse(*mouse),
+            Event::Paste(text) => clean(text).chars().for_each(|c| self.edit(InputRequest::InsertChar(c))),
+            _ => {}
+        }
+        if !matches!(event, Event::Mouse(mouse) if matches!(mouse.kind, MouseEventKind::Down(_))) {
+            // Until the next frame, nobody has seen what is at the place of the mouse.
+            self.shared.targets.borrow_mut().clear();
+        }
+        self.take_tasks()
+    }
+
+    fn handle_key(&mut self, key: &KeyEvent) {
+        self.pointer.release();
+        let context = self.front().0.key_context();
+        let action = self.shared.options.keymap.action(context, self.shared.state.demo, key);
+        match action {
+            // Nothing is changed that cannot be seen.
+            Some(action) if self.is_too_small => match action {
+                KeyAction::Quit if !self.stops_something() => self.tasks.push(Task::Quit),
+                KeyAction::QuitNow | KeyAction::Suspend | KeyAction::Redraw => self.press(action),
+                _ => {}
+            },
+            Some(action) => self.press(action),
+            None if context == KeyContext::Text => {
+                if let Some(request) = edit_request(key) {
+                    self.edit(request);
+                }
+            }
+            None => {}
+        }
+    }
+
+    fn edit(&mut self, request: InputRequest) {
+        let (view, context) = self.front();
+        if view.key_context() == KeyContext::Text {
+            let effects = view.edit(request, &context);
+            self.apply(effects);
+        }
+    }
+
+    /// Does what a key does.
+    pub(in crate::tui) fn press(&mut self, action: KeyAction) {
+        if self.overlay.is_none() && action.needs_configuration() && self.context().cluster.group.is_some() {
+            return self.offer_init();
+        }
+        if self.shared.is_paused && action.needs_confirmation() {
+            self.set_paused(false);
+            self.toast(Level::Info, "The display is no longer paused");
+        }
+        if action == KeyAction::Refresh && (self.reads_logs || self.shared.live.is_some()) {
+            self.tasks.push(Task::RetryLogins);
+        }
+        let (view, context) = self.front();
+        let effects = view.handle_key(action, &context).unwrap_or_else(|| self.default_effects(action));
+        self.apply(effects);
+    }
+
+    /// Handles a click on something that the view in front has drawn.
+    pub(in crate::tui) fn click(&mut self, target: Target) {
+        let (view, context) = self.front();
+        let effects = view.click(target, &context);
+        self.apply(effects);
+    }
+
+    /// Returns what can be clicked at this place.
+    pub(in crate::tui) fn target_at(&self, column: u16, row: u16) -> Option<Target> {
+        self.shared.targets.borrow().at(column, row)
+    }
+}

@@ -1,0 +1,42 @@
+//! Short messages in the footer.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::App;
+use crate::findings::Level;
+use crate::tui::frame::Toast;
+use crate::worker::{AppState, EventKind};
+
+/// How long a message stays.
+const TOAST_DURATION: Duration = Duration::from_secs(6);
+
+impl App {
+    /// Shows a message for every new event that matters.
+    pub(super) fn report_events(&mut self, before: &AppState) {
+        let latest = Arc::clone(&self.latest);
+        // The dashboard lists the events and the problems itself, unless it is paused.
+        let is_dashboard = self.pages.len() == 1;
+        let least = if is_dashboard { Level::Warning } else { Level::Done };
+        for (index, (cluster, before)) in latest.clusters.iter().zip(&before.clusters).enumerate() {
+            let known = before.events.last().map(|event| event.id);
+            let is_new = |event: &&crate::worker::Event| known.is_none_or(|known| event.id > known);
+            let matters = |event: &&crate::worker::Event| {
+                event.level() >= least || matches!(event.kind, EventKind::Autoscaling { .. })
+            };
+            for event in cluster.events.iter().filter(is_new).filter(matters) {
+                let is_here = index == self.shared.settings.cluster;
+                if is_here && is_dashboard && !self.shared.is_paused && cluster.is_ongoing(event) {
+                    continue;
+                }
+                let prefix = if is_here { String::new() } else { format!("{}: ", cluster.spec.name) };
+                self.toast(event.level(), format!("{prefix}{}", event.text()));
+            }
+        }
+    }
+
+    /// Shows a short message.
+    pub fn toast(&mut self, level: Level, text: impl Into<String>) {
+        self.toasts.push(Toast { level, text: text.into(), until: Instant::now() + TOAST_DURATION });
+    }
+}

@@ -1,0 +1,126 @@
+//! The real program with the simulated API. This file has what the tests share.
+
+mod adopt;
+mod auto;
+mod errors;
+mod habits;
+mod init;
+mod output;
+mod rehearse;
+mod scale;
+mod usage;
+mod watch;
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use dropscale::simulator::Scenario;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+
+use crate::simulated_api::{Api, scenario};
+
+const TOKEN: &str = "dop_v1_0123456789abcdef";
+
+/// The program with the variables of `scale.go`.
+pub fn program(home: &Path, api: &str, arguments: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
+    let variables = [
+        ("API_TOKEN", TOKEN),
+        ("BASE_DROPLET", "base"),
+        ("SNAPSHOT", "snap"),
+        ("CLUSTER_TAG", "web"),
+        ("CLONE_PREFIX", "web"),
+        ("LOAD_BALANCER", "lb"),
+        ("DIGITALOCEAN_API_URL", api),
+    ];
+    command.env_clear().env("HOME", home).envs(variables).args(arguments);
+    command
+}
+
+/// Runs the program. Checks that it never prints the token, and that standard output is one JSON document.
+pub fn run(api: &str, arguments: &[&str]) -> (i32, Value, String) {
+    let home = tempfile::tempdir().unwrap();
+    let output = program(home.path(), api, arguments).output().unwrap();
+    let (out, err) = (String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap());
+    assert!(!format!("{out}{err}").contains(TOKEN), "{out}{err}");
+    let document = serde_json::from_str(&out).unwrap_or_else(|error| panic!("{error} in {out:?} ({err})"));
+    (output.status.code().unwrap(), document, err)
+}
+
+fn keys(value: &Value) -> Vec<&str> {
+    value.as_object().unwrap().keys().map(String::as_str).collect()
+}
+
+/// Runs the program in a terminal. Returns its exit code and the output.
+pub fn in_terminal(api: &str, arguments: &[&str], typed: &str) -> (u32, String) {
+    use portable_pty::{CommandBuilder, PtySize, native_pty_system};
+    let home = tempfile::tempdir().unwrap();
+    let pair = native_pty_system().openpty(PtySize { rows: 50, cols: 200, pixel_width: 0, pixel_height: 0 }).unwrap();
+    let plain = program(home.path(), api, arguments);
+    let mut command = CommandBuilder::new(plain.get_program());
+    command.env_clear();
+    for (name, value) in plain.get_envs() {
+        command.env(name, value.unwrap());
+    }
+    command.args(arguments);
+    let mut child = pair.slave.spawn_command(command).unwrap();
+    drop(pair.slave);
+    let mut reader = pair.master.try_clone_reader().unwrap();
+    pair.master.take_writer().unwrap().write_all(typed.as_bytes()).unwrap();
+    let mut shown = Vec::new();
+    // On Linux the end of the output is an error.
+    let _ = reader.read_to_end(&mut shown);
+    (child.wait().unwrap().exit_code(), String::from_utf8_lossy(&shown).into_owned())
+}
+
+fn terminate(child: &Child) {
+    kill_process(Pid::from_child(child), Signal::TERM).unwrap();
+}
+
+/// An account in which new droplets never become active.
+fn never_boots() -> Scenario {
+    let mut scenario = scenario(1, 0.25);
+    scenario.boot.stuck = 1.0;
+    scenario
+}
+
+/// A configuration with short timeouts.
+pub fn quick_config(home: &Path, boot: &str) -> String {
+    let path = home.join("config.toml");
+    let timing =
+        format!("poll = '1s'\nlock_settle = '10ms'\nstep_poll = '20ms'\nboot = '{boot}'\ndrain = 0\nhealth = '5s'\n");
+    let cluster = "tag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
+    std::fs::write(&path, format!("[clusters.web]\n{cluster}[clusters.web.timing]\n{timing}")).unwrap();
+    path.to_str().unwrap().to_owned()
+}
+
+fn quick(api: &Api, arguments: &[&str]) -> (i32, Value, String) {
+    let home = tempfile::tempdir().unwrap();
+    let path = quick_config(home.path(), "2s");
+    run(&api.url, &[&["--config", &path], arguments].concat())
+}
+
+/// Runs `auto --watch` until it has logged this many messages, and returns them.
+fn watch(api: &str, lines: usize) -> Vec<String> {
+    let home = tempfile::tempdir().unwrap();
+    let mut command = program(home.path(), api, &["auto", "--watch", "--every", "1s"]);
+    let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let logged = BufReader::new(child.stderr.take().unwrap()).lines().take(lines);
+    let message = |line: String| serde_json::from_str::<Value>(&line).unwrap()["message"].as_str().unwrap().to_owned();
+    let logged = logged.map(|line| message(line.unwrap())).collect();
+    terminate(&child);
+    assert_eq!(child.wait().unwrap().code(), Some(0), "{logged:?}");
+    logged
+}
+
+/// Runs `up` with this check of new droplets.
+fn up_with_check(api: &Api, check: &str) -> (i32, Value) {
+    let home = tempfile::tempdir().unwrap();
+    let path = quick_config(home.path(), "2s");
+    let text = std::fs::read_to_string(&path).unwrap().replace("health = '5s'", "health = '2s'");
+    std::fs::write(&path, format!("{text}[clusters.web.clone]\ncheck = ['/bin/sh', '-c', '{check}']\n")).unwrap();
+    let (code, document, _) = run(&api.url, &["--config", &path, "up", "--yes"]);
+    (code, document)
+}

@@ -1,0 +1,95 @@
+//! Documents, text for terminals, and dry runs.
+
+use serde_json::{Value, json};
+
+use super::{in_terminal, keys, run};
+use crate::simulated_api::Api;
+
+#[test]
+fn the_variables_of_scale_go_give_its_documents() {
+    let server = Api::new(1, 0.05);
+    let (code, status, err) = run(&server.url, &["status"]);
+    assert_eq!((code, err.as_str()), (0, ""));
+    assert_eq!(keys(&status)[..4], ["dropletMetrics", "clusterMetrics", "scaleUp", "scaleDown"]);
+    let droplet = &status["dropletMetrics"][1];
+    assert_eq!((&droplet["ID"], &droplet["valid"]), (&json!("web001"), &json!(true)));
+    for (key, range) in [("load", 0.03..=0.06), ("freeMemory", 1000.0..=2000.0), ("outboundBandwidth", 0.4..=0.6)] {
+        assert!(range.contains(&droplet[key].as_f64().unwrap()), "{key}: {droplet}");
+    }
+    assert_eq!((&status["scaleUp"], &status["scaleDown"]), (&json!(false), &json!(true)));
+
+    let (code, info, _) = run(&server.url, &["info"]);
+    assert_eq!(code, 0);
+    assert_eq!(info["config"]["LoadBalancerName"], "lb");
+    assert_eq!(info["info"]["droplets"][1]["networks"]["v6"], json!([]), "the API's own objects");
+    assert_eq!(info["info"]["baseDroplet"]["name"], "base");
+    let image = server.world.with(|world| world.images()[0].id);
+    assert_eq!(info["info"]["snapshotImageID"], image);
+    let balancer = server.world.with(|world| world.balancers()[0].id.clone());
+    assert_eq!(info["info"]["loadBalancerID"], balancer);
+    assert_eq!(info["token"], "environment variable API_TOKEN");
+    assert!(server.is_unchanged());
+}
+
+#[test]
+fn a_dry_run_shows_the_requests_and_sends_none() {
+    let server = Api::new(1, 0.9);
+    for (operation, method) in [(&["up", "--dry-run"][..], "POST"), (&["down", "--dry-run", "--yes"], "DELETE")] {
+        let (code, document, _) = run(&server.url, operation);
+        assert_eq!((code, &document["success"], &document["dryRun"]), (0, &json!(true), &json!(true)));
+        let requests = document["plan"]["requests"].as_array().unwrap();
+        assert!(requests.iter().any(|request| request["method"] == method), "{document}");
+    }
+    let (code, document, _) = run(&server.url, &["auto", "--dry-run"]);
+    assert_eq!((code, &document["scaleUp"]["dryRun"]), (0, &json!(true)), "{document}");
+    assert!(server.is_unchanged());
+}
+
+#[test]
+fn a_dry_run_shows_the_body_that_is_sent() {
+    let server = Api::new(1, 0.25);
+    let (_, document, _) = run(&server.url, &["up", "--dry-run"]);
+    let requests = document["plan"]["requests"].as_array().unwrap();
+    let create = requests.iter().find(|request| request["path"] == "/v2/droplets").unwrap();
+    // The API does not accept null for what is not configured.
+    let body = create["body"].as_object().unwrap();
+    assert!(!body.values().any(Value::is_null) && !body.contains_key("ssh_keys"), "{create}");
+}
+
+#[test]
+fn a_terminal_shows_the_plan_and_asks_for_confirmation() {
+    let server = Api::new(1, 0.9);
+    let api = server.url.clone();
+    let (code, shown) = in_terminal(&api, &["up"], "n\n");
+    assert_eq!(code, 3, "{shown}");
+    for part in [
+        "Add clone web002 to cluster web: s-1vcpu-2gb in nyc3 from snapshot snap.",
+        "Price: $12.00/mo. The cluster will have 3 droplets for $36.00/mo.",
+        "Add it? [y/N]",
+        "error: not confirmed, so nothing was changed",
+    ] {
+        assert!(shown.contains(part), "{part:?} is missing from\n{shown}");
+    }
+    assert!(server.is_unchanged());
+}
+
+#[test]
+fn a_terminal_gets_coloured_text_unless_that_is_turned_off() {
+    let server = Api::new(1, 0.9);
+    let api = server.url.clone();
+    let (code, shown) = in_terminal(&api, &["status"], "");
+    assert_eq!(code, 0);
+    assert!(shown.contains("\u{1b}[33mscale up: Load per vCPU 0.") && shown.contains("is above 0.35"), "{shown}");
+    let api = server.url.clone();
+    let never = ["status", "--color", "never", "--ascii"];
+    let (_, shown) = in_terminal(&api, &never, "");
+    assert!(shown.is_ascii() && !shown.contains('\u{1b}'), "{shown}");
+}
+
+#[test]
+fn the_cost_includes_deleted_droplets_if_the_token_may_read_the_invoice() {
+    let api = Api::new(1, 0.1);
+    let (_, document, _) = run(&api.url, &["cost"]);
+    assert_eq!((document["is_complete"].as_bool(), document["cluster"].as_str()), (Some(true), Some("web")));
+    assert!(document["forecast"].as_f64().unwrap() > document["so_far"].as_f64().unwrap(), "{document}");
+}

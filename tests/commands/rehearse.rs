@@ -1,0 +1,206 @@
+//! `dropscale doctor --rehearse` adds a clone, removes exactly this one again, and reports how long that took.
+
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use dropscale::config::parse_str;
+use dropscale::simulator::{ApiError, ApiFault, Scenario};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+
+use crate::commands::{program, quick_config};
+use crate::simulated_api::{Api, scenario};
+
+/// A configuration for an account that has a sample each second.
+fn config(home: &Path, boot: &str) -> String {
+    let path = quick_config(home, boot);
+    let text = std::fs::read_to_string(&path).unwrap();
+    std::fs::write(&path, text + "metrics_step = '1s'\n").unwrap();
+    path
+}
+
+/// Runs the rehearsal with these flags. Returns the exit code, standard output and standard error.
+fn rehearse(api: &Api, boot: &str, flags: &[&str]) -> (i32, String, String) {
+    let home = tempfile::tempdir().unwrap();
+    let config = config(home.path(), boot);
+    let arguments = [&["doctor", "--rehearse", "--config", &config], flags].concat();
+    let output = program(home.path(), &api.url, &arguments).output().unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
+}
+
+/// Returns the report and its steps with their seconds.
+fn report(out: &str) -> (Value, Vec<(String, f64)>) {
+    let report: Value = serde_json::from_str(out).unwrap_or_else(|error| panic!("{error}: {out}"));
+    let step = |step: &Value| (step["step"].as_str().unwrap().to_owned(), step["seconds"].as_f64().unwrap());
+    let steps = report["steps"].as_array().unwrap().iter().map(step).collect();
+    (report, steps)
+}
+
+/// Checks that the report has nothing that identifies the account.
+fn assert_anonymous(out: &str, api: &Api, ids: &[u64]) {
+    let mut secrets =
+        vec!["web".to_owned(), "base".to_owned(), "snap\"".to_owned(), "nyc3".to_owned(), "s-1vcpu".to_owned()];
+    secrets.push(api.world.with(|world| world.balancers()[0].id.clone()));
+    secrets.extend(ids.iter().map(ToString::to_string));
+    for secret in secrets {
+        assert!(!out.contains(&secret), "{secret} is in {out}");
+    }
+    let is_address = |word: &str| word.split('.').filter(|part| part.parse::<u8>().is_ok()).count() == 4;
+    assert!(!out.split([' ', '"', '\n']).any(is_address), "{out}");
+}
+
+/// Checks that only the droplets from before exist, and that no operation is unfinished.
+fn assert_restored(api: &Api, context: &str) {
+    assert_eq!(api.droplets(), ["base", "web001"], "{context}");
+    let tags: Vec<String> = api.world.with(|world| world.tags().iter().map(|(tag, _)| (*tag).to_owned()).collect());
+    let is_left = |tag: &&String| ["claim", "pending", "adding", "draining"].iter().any(|kind| tag.contains(kind));
+    assert_eq!(tags.iter().filter(is_left).collect::<Vec<_>>(), Vec::<&String>::new(), "{context}");
+}
+
+#[test]
+fn a_clone_is_added_and_removed_and_each_step_is_measured() {
+    let mut scenario = scenario(1, 0.25);
+    scenario.boot.time = Duration::from_secs(2);
+    scenario.boot.shutdown = Duration::from_secs(1);
+    scenario.consistency.droplet_found_after = Duration::from_secs(1);
+    let api = Api::of(&scenario);
+    let ids = [api.id("base"), api.id("web001")];
+    let (code, out, err) = rehearse(&api, "5m", &["--yes"]);
+    let (report, steps) = report(&out);
+    assert_eq!((code, &report["success"], &report["failed_in"]), (0, &json!(true), &Value::Null), "{out} {err}");
+    let names: Vec<&str> = steps.iter().map(|(name, _)| name.as_str()).collect();
+    let expected = [
+        "tag_readable",
+        "tag_listed",
+        "droplet_readable",
+        "droplet_listed",
+        "restore",
+        "boot",
+        "attach",
+        "health",
+        "detach",
+        "shutdown",
+        "delete",
+    ];
+    assert_eq!(names, expected);
+    let seconds = |name: &str| steps.iter().find(|(step, _)| step == name).unwrap().1;
+    assert!(seconds("restore") >= 1.0 && seconds("droplet_readable") >= 0.5, "{steps:?}");
+    assert_anonymous(&out, &api, &ids);
+    assert_restored(&api, &err);
+}
+
+#[test]
+fn the_text_has_settings_to_paste() {
+    let mut scenario = scenario(1, 0.25);
+    // Longer than `lock_settle` in the configuration.
+    let latency = Duration::from_millis(30);
+    (scenario.latency.min, scenario.latency.max) = (latency, latency);
+    let api = Api::of(&scenario);
+    let ids = [api.id("base"), api.id("web001")];
+    let (code, out, err) = rehearse(&api, "5m", &["--yes", "--output", "text"]);
+    assert_eq!(code, 0, "{out} {err}");
+    assert!(err.contains("Add clone web002 to cluster web") && err.contains("costs about $0.02"), "{err}");
+    assert_anonymous(&out, &api, &ids);
+    let (_, settings) = out.split_once("Better timeouts for the section [clusters.NAME.timing]:\n").unwrap();
+    let cluster = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\n\
+                   load_balancer = 'lb'\n[clusters.web.timing]\n";
+    let config = parse_str(&format!("{cluster}{settings}"), "config.toml").unwrap();
+    assert!(config.cluster().spec.timing.lock_settle > latency, "{settings}");
+}
+
+#[test]
+fn it_is_refused_like_up() {
+    let api = Api::new(1, 0.25);
+    let full = Api::new(4, 0.25);
+    for (api, flags, why) in [
+        (&api, &[][..], "Pass --yes"),
+        (&api, &["--yes", "--read-only"], "--read-only"),
+        (&full, &["--yes"], "the maximum of 5"),
+    ] {
+        let (code, out, err) = rehearse(api, "2s", flags);
+        assert!(code == 3 && err.contains(why), "{flags:?}: {out} {err}");
+    }
+    let home = tempfile::tempdir().unwrap();
+    let config = config(home.path(), "2s");
+    let text = std::fs::read_to_string(&config).unwrap();
+    std::fs::write(&config, text.replace("[clusters.web]", "[clusters.web]\nmax_monthly_cost = 30")).unwrap();
+    let arguments = ["doctor", "--rehearse", "--yes", "--config", &config];
+    let output = program(home.path(), &api.url, &arguments).output().unwrap();
+    let err = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.code() == Some(3) && err.contains("the spending limit of $30/mo"), "{err}");
+    let (code, out, _) = rehearse(&api, "2s", &["--dry-run"]);
+    let document: Value = serde_json::from_str(&out).unwrap();
+    let requests = document["plan"]["requests"].to_string();
+    assert!(code == 0 && requests.contains("/v2/droplets/<clone>"), "{document}");
+    assert!(api.is_unchanged() && full.is_unchanged());
+}
+
+#[test]
+fn a_clone_that_does_not_boot_is_removed_and_reported_without_its_name() {
+    let mut scenario = scenario(1, 0.25);
+    scenario.boot.stuck = 1.0;
+    let api = Api::of(&scenario);
+    let (code, out, err) = rehearse(&api, "2s", &["--yes"]);
+    let (report, _) = report(&out);
+    assert_eq!((code, &report["success"], &report["failed_in"]), (1, &json!(false), &json!("boot")), "{out} {err}");
+    assert!(err.contains("error: web002 was not active within 2s. web002 was removed\n"), "{err}");
+    assert_anonymous(&out, &api, &[]);
+    assert_restored(&api, &err);
+}
+
+#[test]
+fn a_slow_creation_is_waited_for() {
+    let mut scenario = scenario(1, 0.25);
+    scenario.boot.time = Duration::from_secs(4);
+    let api = Api::of(&scenario);
+    let (code, out, err) = rehearse(&api, "1s", &["--yes"]);
+    let (_, steps) = report(&out);
+    assert!(code == 0 && steps.iter().any(|(step, seconds)| step == "restore" && *seconds >= 3.0), "{out} {err}");
+    assert!(err.contains("still being created"), "{err}");
+    assert_restored(&api, &err);
+}
+
+#[test]
+fn only_the_new_clone_is_removed_even_if_that_fails_at_first() {
+    let api = Api::new(1, 0.25);
+    let mut failures = 2;
+    api.world.with(|world| {
+        world.inject(move |call| {
+            if failures == 0 || call.method != "DELETE" || !call.path.starts_with("/v2/droplets/") {
+                return ApiFault::None;
+            }
+            failures -= 1;
+            ApiFault::Error(ApiError::new(400, "not now"))
+        });
+    });
+    let (code, out, err) = rehearse(&api, "2s", &["--yes"]);
+    assert_eq!((code, report(&out).0["success"].as_bool()), (0, Some(true)), "{out} {err}");
+    assert_restored(&api, &err);
+}
+
+#[test]
+fn after_a_signal_it_names_the_command_that_removes_the_clone() {
+    let mut slow: Scenario = scenario(1, 0.25);
+    slow.boot.time = Duration::from_secs(3);
+    let api = Api::of(&slow);
+    let home = tempfile::tempdir().unwrap();
+    let config = config(home.path(), "1m");
+    let arguments = ["doctor", "--rehearse", "--yes", "--config", &config];
+    let mut command = program(home.path(), &api.url, &arguments);
+    let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let is_polled = || api.requests().contains(&format!("GET /v2/droplets/{}", api.id("web002")));
+    while !(api.droplets().len() == 3 && is_polled()) {
+        std::thread::yield_now();
+    }
+    kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
+    let output = child.wait_with_output().unwrap();
+    let err = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(1), "{err}");
+    let remove = format!("To remove the clone after that, run `dropscale down web002 --config {config}`");
+    assert!(err.contains(&remove), "{err}");
+    let removal = program(home.path(), &api.url, &["down", "web002", "--yes", "--config", &config]).output().unwrap();
+    assert!(removal.status.success(), "{}", String::from_utf8_lossy(&removal.stdout));
+    assert_eq!(api.droplets(), ["base", "web001"]);
+}

@@ -1,0 +1,59 @@
+//! The moving picture of the README: the demo's scenario and configuration, run by the real worker in virtual time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dropscale::cluster::{ClusterSpec, Nonce};
+use dropscale::config::parse_str;
+use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock};
+use dropscale::tui::{App, Options, fixtures};
+use dropscale::worker::{ClusterSetup, Setup, start};
+use ratatui::Terminal;
+use ratatui::backend::TestBackend;
+use ratatui::buffer::Buffer;
+
+use super::project;
+use super::svg::{BACKGROUNDS, moving};
+
+const FRAMES: usize = 32;
+const TIME_BETWEEN_FRAMES: Duration = Duration::from_secs(6);
+const FRAME_SHOWN_FOR: Duration = Duration::from_millis(750);
+const RANGE: Duration = Duration::from_secs(15 * 60);
+
+/// Returns the screens, each with the number of droplets.
+async fn record() -> Vec<(Buffer, usize)> {
+    let scenario = Scenario::named("shop").unwrap();
+    let clock = Arc::new(TokioClock::starting_at(fixtures::now()));
+    let world = SharedWorld::new(&scenario, 1, clock.clone()).unwrap();
+    let config = parse_str(include_str!("../../assets/demo.toml"), "demo.toml").unwrap();
+    let spec = ClusterSpec { timing: config.cluster().spec.timing.clone(), ..scenario.cluster_spec() };
+    let cluster = ClusterSetup { spec: Arc::new(spec), policy: Arc::clone(&config.cluster().policy), auto: true };
+    let setup = Setup::new(vec![cluster], Arc::new(|| Nonce::new(fastrand::u64(..))));
+    let cloud = Arc::new(SimulatedCloud::new(world, clock.clone()));
+    let worker = start(cloud, Setup { is_demo: true, range: RANGE, ..setup });
+    let options = Options { clock, range: RANGE, ..fixtures::options() };
+    let Ok(mut terminal) = Terminal::new(TestBackend::new(100, 32));
+    let mut frames = Vec::new();
+    for _ in 0..FRAMES {
+        tokio::time::sleep(TIME_BETWEEN_FRAMES).await;
+        let state = Arc::clone(&worker.state.borrow());
+        let count = state.clusters[0].observation.as_ref().unwrap().members.len();
+        let Ok(_) = terminal.draw(|frame| App::new(state, options.clone()).draw(frame));
+        frames.push((terminal.backend().buffer().clone(), count));
+    }
+    frames
+}
+
+/// Two runs differ in details, so the files are only written on request.
+#[tokio::test(start_paused = true)]
+async fn the_cluster_of_the_demo_grows_and_shrinks() {
+    let (frames, counts): (Vec<Buffer>, Vec<usize>) = record().await.into_iter().unzip();
+    let most = counts.iter().max().unwrap();
+    assert!(*most > counts[0] && *most > counts[FRAMES - 1], "{counts:?}");
+    if std::env::var_os("DROPSCALE_RECORD_DEMO").is_some() {
+        for page in &BACKGROUNDS {
+            let path = project(&format!("assets/screenshots/demo-{}.svg", page.name));
+            std::fs::write(path, moving(&frames, FRAME_SHOWN_FOR, page)).unwrap();
+        }
+    }
+}

@@ -1,0 +1,364 @@
+//! `auto --watch` as a service: logs, several clusters, systemd and notifications.
+
+mod http;
+
+use std::fs;
+use std::io::{BufRead, BufReader, Read};
+use std::os::unix::net::UnixDatagram;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{Receiver, channel};
+use std::time::{Duration, Instant};
+
+use dropscale::simulator::{ApiError, ApiFault};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::cloud::server::{Server, ok};
+use crate::simulated_api::{Api, scenario};
+
+const TOKEN: &str = "dop_v1_0123456789abcdef";
+const SECRET: &str = "0123456789abcdef";
+
+/// Far longer than anything takes, since the machine may be busy.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+fn cluster(name: &str, tag: &str) -> String {
+    format!(
+        "[clusters.{name}]\ntag = '{tag}'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = '{name}'\n\
+         load_balancer = 'lb'\n[clusters.{name}.timing]\nlock_settle = '10ms'\nstep_poll = '20ms'\nboot = '60s'\n\
+         drain = 0\nhealth = '60s'\nmetrics_step = '1s'\nmetrics_window = '4s'\n"
+    )
+}
+
+/// The program, running as a service with an empty environment and without a terminal.
+struct Service {
+    home: TempDir,
+    child: Child,
+    documents: Receiver<String>,
+    log: Receiver<String>,
+    systemd: UnixDatagram,
+    seen: Vec<Value>,
+}
+
+impl Service {
+    fn start(api: &Api, config: &str, arguments: &[&str]) -> Self {
+        let home = tempfile::tempdir().unwrap();
+        let path = |name: &str| home.path().join(name);
+        write_private(&path("token"), TOKEN);
+        write_private(&path("secret"), SECRET);
+        fs::write(path("config.toml"), format!("api_url = '{}'\njournal = false\n{config}", api.url)).unwrap();
+        let systemd = UnixDatagram::bind(path("notify")).unwrap();
+        systemd.set_read_timeout(Some(PATIENCE)).unwrap();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
+        command.env_clear().env("NOTIFY_SOCKET", path("notify")).args(["auto", "--watch", "--every", "1s"]);
+        command.arg("--config").arg(path("config.toml")).arg("--token-file").arg(path("token")).args(arguments);
+        if arguments.contains(&"--listen") {
+            command.arg("--secret-file").arg(path("secret"));
+        }
+        command.current_dir(home.path()).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn().unwrap();
+        let (documents, log) = (lines(child.stdout.take().unwrap()), lines(child.stderr.take().unwrap()));
+        Self { home, child, documents, log, systemd, seen: Vec::new() }
+    }
+
+    /// Waits for a log line with this text, and returns it.
+    fn wait_for(&mut self, text: &str) -> Value {
+        loop {
+            let line = self.log.recv_timeout(PATIENCE);
+            let line = line.unwrap_or_else(|_| panic!("no line with {text:?} after {:#?}", self.seen));
+            assert!(!line.contains(TOKEN) && !line.contains("/hook-secret"), "{line}");
+            self.seen.push(serde_json::from_str(&line).unwrap());
+            let line = &self.seen[self.seen.len() - 1];
+            if line["message"].as_str().unwrap().contains(text) {
+                return line.clone();
+            }
+        }
+    }
+
+    /// Returns the first document that satisfies a condition.
+    fn wait_for_document(&self, is_wanted: impl Fn(&Value) -> bool) -> Value {
+        loop {
+            let document = serde_json::from_str(&self.documents.recv_timeout(PATIENCE).unwrap()).unwrap();
+            if is_wanted(&document) {
+                return document;
+            }
+        }
+    }
+
+    /// Waits until systemd is sent this message.
+    fn wait_for_systemd(&self, message: &str) {
+        let mut buffer = [0; 256];
+        while {
+            let length = self.systemd.recv(&mut buffer).unwrap();
+            !std::str::from_utf8(&buffer[..length]).unwrap().lines().any(|line| line == message)
+        } {}
+    }
+
+    fn signal(&self, signal: Signal) {
+        kill_process(Pid::from_child(&self.child), signal).unwrap();
+    }
+
+    /// Returns the address of the HTTP server.
+    fn address(&mut self) -> String {
+        let line = self.wait_for("Listening on http://");
+        line["message"].as_str().unwrap().rsplit('/').next().unwrap().to_owned()
+    }
+
+    /// Stops the service. Returns all lines of the log.
+    fn stop(mut self) -> Vec<Value> {
+        let stopped_at = Instant::now();
+        self.signal(Signal::TERM);
+        self.wait_for("Stopped");
+        assert_eq!(self.child.wait().unwrap().code(), Some(0));
+        assert!(stopped_at.elapsed() < Duration::from_secs(5), "{:?}", stopped_at.elapsed());
+        std::mem::take(&mut self.seen)
+    }
+}
+
+impl Drop for Service {
+    fn drop(&mut self) {
+        // It has ended unless a test failed.
+        let _ = self.child.kill();
+    }
+}
+
+/// Reads lines on another thread, so that the program is never blocked.
+fn lines(output: impl Read + Send + 'static) -> Receiver<String> {
+    let (sender, lines) = channel();
+    std::thread::spawn(move || {
+        BufReader::new(output).lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
+    });
+    lines
+}
+
+fn write_private(path: &Path, text: &str) {
+    use std::os::unix::fs::PermissionsExt;
+    fs::write(path, text).unwrap();
+    fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
+}
+
+#[test]
+fn the_log_says_what_happened_and_nothing_else() {
+    let api = Api::new(1, 0.9);
+    let mut service = Service::start(&api, &cluster("web", "web"), &[]);
+    service.wait_for("Scale-up finished");
+    let lines = service.stop();
+    let texts: Vec<&str> = lines.iter().map(|line| line["message"].as_str().unwrap()).collect();
+    assert!(texts[0].starts_with("Started dropscale ") && texts[0].ends_with(" for web"), "{texts:#?}");
+    assert!(texts[1].starts_with("Scale-up started: Load per vCPU 0."), "{texts:#?}");
+    assert!(texts[2].starts_with("Scale-up finished: web002 is serving"), "{texts:#?}");
+    assert!(texts.len() <= 5, "{texts:#?}");
+    assert_eq!((&lines[1]["level"], &lines[1]["cluster"]), (&json!("info"), &json!("web")));
+    assert!(lines[1]["time"].as_str().unwrap().ends_with('Z'));
+}
+
+#[test]
+fn each_evaluation_is_a_document_on_standard_output() {
+    let api = Api::new(1, 0.9);
+    let service = Service::start(&api, &cluster("web", "web"), &[]);
+    let document = service.wait_for_document(|document| document["scaleUp"]["msg"] != "");
+    assert_eq!((&document["scaleUp"]["success"], &document["scaleDown"]["success"]), (&json!(true), &json!(false)));
+    assert_eq!((&document["status"]["scaleUp"], &document["cluster"]), (&json!(true), &json!("web")), "{document}");
+    let document = service.wait_for_document(|_| true);
+    assert_eq!(
+        (&document["status"]["dropletCount"], &document["scaleUp"]["msg"]),
+        (&json!(3), &json!("")),
+        "{document}"
+    );
+    api.world.with(|world| world.inject(|_| ApiFault::Error(ApiError::unauthorized())));
+    let document = service.wait_for_document(|document| document["status"].is_null());
+    assert!(document["error"].as_str().unwrap().contains("token"), "{document}");
+    service.stop();
+}
+
+#[test]
+fn a_dry_run_prints_what_it_would_do() {
+    let api = Api::new(1, 0.9);
+    let service = Service::start(&api, &cluster("web", "web"), &["--dry-run"]);
+    service.wait_for_document(|document| document["scaleUp"]["dryRun"] == true);
+    assert!(api.is_unchanged());
+    service.stop();
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_crash_writes_no_token_to_the_disk() {
+    use std::os::unix::process::ExitStatusExt;
+
+    use rustix::process::{Resource, Rlimit, getrlimit, prlimit};
+
+    let api = Api::new(0, 0.05);
+    let mut service = Service::start(&api, &cluster("web", "web"), &[]);
+    service.wait_for("Started");
+    let maximum = getrlimit(Resource::Core).maximum;
+    prlimit(Some(Pid::from_child(&service.child)), Resource::Core, Rlimit { current: maximum, maximum }).unwrap();
+    service.signal(Signal::ABORT);
+    let status = service.child.wait().unwrap();
+    assert_eq!((status.signal(), status.core_dumped()), (Some(Signal::ABORT.as_raw()), false));
+}
+
+#[test]
+fn the_log_file_can_be_renamed() {
+    let api = Api::new(1, 0.15);
+    let folder = tempfile::tempdir().unwrap();
+    let (file, renamed) = (folder.path().join("log"), folder.path().join("log.1"));
+    let mut service = Service::start(&api, &cluster("web", "web"), &["--log-file", file.to_str().unwrap()]);
+    let wait_for = |text: &str| {
+        while !fs::read_to_string(&file).unwrap_or_default().contains(text) {
+            std::thread::yield_now();
+        }
+    };
+    wait_for(" INFO  Started dropscale ");
+    fs::rename(&file, renamed).unwrap();
+    let clone = api.id("web001");
+    api.world.with(|world| world.power_off(clone));
+    wait_for(" WARN  web: web001 is off and still billed");
+    service.signal(Signal::TERM);
+    assert_eq!(service.child.wait().unwrap().code(), Some(0));
+    wait_for(" INFO  Stopped");
+}
+
+#[test]
+fn a_log_file_that_cannot_be_written_does_not_stop_the_service() {
+    let api = Api::new(1, 0.15);
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("missing/log");
+    let mut service = Service::start(&api, &cluster("web", "web"), &["--log-file", file.to_str().unwrap()]);
+    service.wait_for_systemd("READY=1");
+    fs::create_dir(file.parent().unwrap()).unwrap();
+    service.signal(Signal::TERM);
+    assert_eq!(service.child.wait().unwrap().code(), Some(0));
+    assert!(fs::read_to_string(&file).unwrap().contains(" INFO  Stopped"));
+}
+
+#[test]
+fn a_misconfigured_cluster_does_not_hold_up_the_others() {
+    let api = Api::new(1, 0.9);
+    let config = format!("{}{}", cluster("other", "other"), cluster("web", "web"));
+    let mut service = Service::start(&api, &config, &["--all"]);
+    assert_eq!(service.wait_for("no droplet has the tag \"other\"")["cluster"], "other");
+    assert_eq!(service.wait_for("Scale-up finished")["cluster"], "web");
+    service.stop();
+}
+
+#[test]
+fn systemd_gets_the_state_and_can_reload_the_configuration() {
+    let api = Api::new(0, 0.05);
+    let mut service = Service::start(&api, &cluster("web", "web"), &["--all"]);
+    for message in ["READY=1", "WATCHDOG=1", "STATUS=web: 1 of 1 serving"] {
+        service.wait_for_systemd(message);
+    }
+    let path = service.home.path().join("config.toml");
+    let valid = fs::read_to_string(&path).unwrap();
+    fs::write(&path, format!("{valid}max = 'many'\n")).unwrap();
+    service.signal(Signal::HUP);
+    let line = service.wait_for("Keeping the old configuration");
+    assert_eq!(line["level"], "error");
+    service.wait_for_systemd("RELOADING=1");
+    service.wait_for_systemd("READY=1");
+    // The first cluster needs another droplet now, and the second one does not exist.
+    let changed = valid.replace("tag = 'web'", "tag = 'web'\nmin = 2");
+    fs::write(&path, format!("{changed}{}", cluster("new", "new"))).unwrap();
+    service.signal(Signal::HUP);
+    service.wait_for("Reloaded the configuration");
+    assert_eq!(service.wait_for("no droplet has the tag \"new\"")["cluster"], "new");
+    while api.droplets().len() < 2 {
+        std::thread::yield_now();
+    }
+    service.stop();
+}
+
+#[test]
+fn a_changed_configuration_applies_by_itself() {
+    let api = Api::new(0, 0.05);
+    let mut service = Service::start(&api, &cluster("web", "web"), &[]);
+    service.wait_for("Started");
+    let path = service.home.path().join("config.toml");
+    let changed = fs::read_to_string(&path).unwrap().replace("tag = 'web'", "tag = 'other'\nmin = 2");
+    fs::write(&path, changed).unwrap();
+    service.wait_for("Reload or restart dropscale to use the new clusters.web.tag");
+    service.wait_for("The changed configuration applies now");
+    while api.droplets().len() < 2 {
+        std::thread::yield_now();
+    }
+    service.stop();
+}
+
+#[test]
+fn a_systemd_that_does_not_read_stops_nothing() {
+    let api = Api::new(0, 0.05);
+    let mut service = Service::start(&api, &cluster("web", "web"), &[]);
+    service.wait_for("Started");
+    let sender = UnixDatagram::unbound().unwrap();
+    sender.set_nonblocking(true).unwrap();
+    while sender.send_to(b"full", service.home.path().join("notify")).is_ok() {}
+    service.signal(Signal::HUP);
+    service.wait_for("Reloaded the configuration");
+    service.stop();
+}
+
+#[test]
+fn an_interrupted_operation_is_logged_and_can_be_continued() {
+    let mut scenario = scenario(1, 0.9);
+    scenario.boot.stuck = 1.0;
+    let api = Api::of(&scenario);
+    let mut service = Service::start(&api, &cluster("web", "web"), &[]);
+    service.wait_for("Scale-up started");
+    let is_polled = || api.requests().contains(&format!("GET /v2/droplets/{}", api.id("web002")));
+    while !(api.droplets().len() == 3 && is_polled()) {
+        std::thread::yield_now();
+    }
+    let lines = service.stop();
+    let text = "Unfinished: scaling up of web, droplet web002";
+    assert!(lines.iter().any(|line| line["message"].as_str().unwrap().starts_with(text)), "{lines:#?}");
+    assert!(api.tags("base", "dropscale:claim:").is_empty(), "the lock is released");
+    assert_eq!(api.tags("web002", "dropscale:pending:").len(), 1, "recovery finds the clone by this tag");
+}
+
+#[test]
+fn a_receiver_that_fails_twice_gets_each_notification_once() {
+    let api = Api::new(1, 0.05);
+    api.world.with(|world| world.inject(|_| ApiFault::Error(ApiError::unauthorized())));
+    let receiver = Server::start(|_, before| ok(if before < 2 { 500 } else { 200 }, b""));
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("event");
+    let config = format!(
+        "[[notify]]\nwebhook = '{}/hook-secret'\n[[notify]]\ncommand = ['/bin/sh', '-c', \
+         'echo $DROPSCALE_CLUSTER $DROPSCALE_EVENT >> {}']\n{}",
+        receiver.address,
+        file.display(),
+        cluster("web", "web")
+    );
+    let mut service = Service::start(&api, &config, &[]);
+    let line = service.wait_for("Cannot notify webhook 127.0.0.1 (HTTP 500)");
+    assert_eq!(line["level"], "warn");
+    while receiver.lines().len() < 3 {
+        std::thread::yield_now();
+    }
+    // Several more refreshes fail.
+    let failed = api.requests().len();
+    while api.requests().len() < failed + 2 {
+        std::thread::yield_now();
+    }
+    service.stop();
+    let bodies: Vec<Value> = receiver.asked().iter().map(|asked| serde_json::from_str(&asked.body).unwrap()).collect();
+    assert_eq!(bodies.len(), 3, "{bodies:#?}");
+    assert!(bodies.iter().all(|body| body == &bodies[0]), "retries are the same notification: {bodies:#?}");
+    assert_eq!((&bodies[0]["event"], &bodies[0]["cluster"]), (&json!("token_refused"), &json!("web")));
+    assert_eq!(fs::read_to_string(file).unwrap(), "web token_refused\n");
+}
+
+#[test]
+fn a_heartbeat_says_that_the_service_works() {
+    let api = Api::new(1, 0.05);
+    let receiver = Server::start(|_, _| ok(200, b""));
+    let config = format!("[[notify]]\nheartbeat = '{}/ping-secret'\n{}", receiver.address, cluster("web", "web"));
+    let service = Service::start(&api, &config, &[]);
+    while receiver.lines().is_empty() {
+        std::thread::yield_now();
+    }
+    service.stop();
+    assert!(receiver.lines()[0].starts_with("GET /ping-secret"), "{:?}", receiver.lines());
+}

@@ -1,0 +1,205 @@
+//! One run in virtual time, determined by its seed. `plan` chooses what happens, `chaos` lets requests fail and kills
+//! controllers, `controllers` runs dropscale, `old` imitates `scale.go`, `people` makes manual changes, `releases` asks for versions, and `checker` checks each
+//! step.
+
+mod bounds;
+mod chaos;
+mod checker;
+mod controllers;
+mod old;
+mod people;
+mod plan;
+mod releases;
+mod settled;
+
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use chaos::Chaos;
+use checker::Checker;
+use dropscale::simulator::{SharedWorld, TokioClock};
+use jiff::Timestamp;
+use plan::Plan;
+use tokio::runtime::Builder;
+use tokio::time::{Instant, sleep};
+
+/// When each run starts, in seconds since 1970.
+const EPOCH: i64 = 1_780_000_000;
+
+/// How often the final state is checked.
+const CHECK_INTERVAL: Duration = Duration::from_secs(15);
+
+/// A failed run.
+#[derive(Debug)]
+pub struct Broken {
+    /// The seed, which repeats it.
+    pub seed: u64,
+    /// What is wrong, and since when.
+    pub what: String,
+    /// The last steps before it, oldest first.
+    pub steps: Vec<String>,
+}
+
+impl fmt::Display for Broken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{}", describe(self.seed))?;
+        for step in &self.steps {
+            writeln!(f, "{step}")?;
+        }
+        writeln!(f, "seed {}: {}", self.seed, self.what)?;
+        write!(f, "see it again: cargo run --profile dist --example torture -- --seed {}", self.seed)
+    }
+}
+
+/// Counts what happened in one or more runs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Tally {
+    /// Requests.
+    pub calls: u64,
+    /// Requests that failed.
+    pub faults: u64,
+    /// Controllers that were killed.
+    pub deaths: u64,
+    /// Manual changes.
+    pub by_hand: u64,
+    /// Droplets that dropscale created.
+    pub created: u64,
+    /// Droplets that dropscale deleted.
+    pub deleted: u64,
+    /// Requests for a version that ended with it in use.
+    pub released: u64,
+    /// Times that the advice for a blocked release was followed.
+    pub freed: u64,
+    /// The longest time until everything was cleaned up after the last fault, in virtual seconds.
+    pub settled_after_s: u64,
+    /// A checksum of all steps.
+    pub fingerprint: u64,
+}
+
+impl Tally {
+    /// Adds another tally.
+    #[must_use]
+    pub fn and(self, other: Self) -> Self {
+        Self {
+            calls: self.calls + other.calls,
+            faults: self.faults + other.faults,
+            deaths: self.deaths + other.deaths,
+            by_hand: self.by_hand + other.by_hand,
+            created: self.created + other.created,
+            deleted: self.deleted + other.deleted,
+            released: self.released + other.released,
+            freed: self.freed + other.freed,
+            settled_after_s: self.settled_after_s.max(other.settled_after_s),
+            fingerprint: self.fingerprint ^ other.fingerprint,
+        }
+    }
+}
+
+/// Runs the run of a seed. `verbose` prints each step.
+pub fn start(seed: u64, verbose: bool) -> Result<Tally, Broken> {
+    let plan = Arc::new(Plan::of(seed));
+    let checker = Arc::new(Mutex::new(Checker::of(&plan, verbose)));
+    let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+    let ended = runtime.block_on(async { RandomRun::begin(plan, Arc::clone(&checker)).run().await });
+    // Stop the controllers before reading the result.
+    drop(runtime);
+    let checker = lock(&checker);
+    let broken = |what| Broken { seed, what, steps: checker.steps() };
+    match checker.broken() {
+        Some(what) => Err(broken(what.to_owned())),
+        None => ended.map_err(broken),
+    }
+}
+
+/// Describes the plan of a seed.
+#[must_use]
+pub fn describe(seed: u64) -> String {
+    Plan::of(seed).to_string()
+}
+
+/// Locks a mutex, even if another thread has panicked.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// What all parts of a run share.
+#[derive(Clone)]
+struct RandomRun {
+    plan: Arc<Plan>,
+    clock: TokioClock,
+    world: SharedWorld,
+    chaos: Arc<Mutex<Chaos>>,
+    checker: Arc<Mutex<Checker>>,
+}
+
+impl RandomRun {
+    fn begin(plan: Arc<Plan>, checker: Arc<Mutex<Checker>>) -> Self {
+        let clock = TokioClock::starting_at(Timestamp::from_second(EPOCH).unwrap());
+        let world = SharedWorld::new(&plan.scenario, plan.seed, Arc::new(clock)).unwrap();
+        let chaos = Arc::new(Mutex::new(Chaos::of(&plan)));
+        world.with(|world| {
+            plan.set_up(world);
+            lock(&checker).begin(world);
+            let fates = Arc::clone(&chaos);
+            world.inject(move |call| lock(&fates).fate(call));
+            let listener = Arc::clone(&checker);
+            world.before_each_call(move |call, _| lock(&listener).before_call(call));
+            let witness = Arc::clone(&checker);
+            world.after_each_call(move |call, world| lock(&witness).after_call(call, world));
+        });
+        Self { plan, clock, world, chaos, checker }
+    }
+
+    async fn run(self) -> Result<Tally, String> {
+        for index in 0..self.plan.actors.len() {
+            tokio::spawn(self.clone().act(index));
+        }
+        tokio::spawn(self.clone().meddle());
+        self.wait(self.plan.chaos).await?;
+        lock(&self.chaos).end(self.plan.all_die);
+        self.world.with(|world| {
+            world.stop_faults();
+            world.scale_load(0.05);
+        });
+        tokio::spawn(self.clone().come_next());
+        tokio::spawn(self.clone().follow_advice());
+        let begin = Instant::now();
+        let mut good = 0;
+        loop {
+            self.wait(CHECK_INTERVAL).await?;
+            let settled = self.world.with(|world| lock(&self.checker).check_settled(world));
+            good = if settled.is_ok() { good + 1 } else { 0 };
+            match settled {
+                Ok(()) if good > 1 => return Ok(self.tally(begin.elapsed())),
+                Err(what) if begin.elapsed() > self.plan.cleanup_timeout() => {
+                    return Err(format!("{} s after the last fault {what}", begin.elapsed().as_secs()));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Waits, unless a check fails.
+    async fn wait(&self, how_long: Duration) -> Result<(), String> {
+        let end = Instant::now() + how_long;
+        while Instant::now() < end {
+            sleep(CHECK_INTERVAL.min(end - Instant::now())).await;
+            if let Some(what) = lock(&self.checker).broken() {
+                return Err(what.to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    fn tally(&self, settled_after: Duration) -> Tally {
+        let (chaos, checker) = (lock(&self.chaos), lock(&self.checker));
+        Tally {
+            calls: chaos.calls,
+            faults: chaos.faults,
+            deaths: chaos.deaths,
+            settled_after_s: settled_after.as_secs(),
+            ..checker.tally()
+        }
+    }
+}

@@ -1,0 +1,218 @@
+//! What people ask for around releases, in any order. In the end, someone does what a blocked release advises.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::Parser;
+use dropscale::cluster::{Lock, Observation, Pause, TemporaryLimits};
+use dropscale::commands::{Cli, CliCommand};
+use dropscale::findings::{FindingKind, ReleaseFinding, findings};
+use dropscale::policy::Refusal;
+use dropscale::release::{Blockage, NextStep, ReleaseProgress};
+use dropscale::scaling::{Change, Deployment, Operation, Selection};
+use dropscale::simulator::{Flaw, SimulatedCloud, World};
+use dropscale::worker::{Controller, ReleaseError};
+use tokio::time::sleep;
+
+use super::controllers::Living;
+use super::plan::ActorKind;
+use super::{RandomRun, lock};
+
+/// The caller who follows the advice.
+const HELPER: u32 = 950_000;
+
+/// Sizes with their prices. The last one is mistyped.
+pub const SIZES: [(&str, u32); 4] = [("s-1vcpu-1gb", 6), ("s-1vcpu-2gb", 12), ("s-4vcpu-8gb", 48), ("s-1vcpu-1g", 0)];
+
+type Machine = Controller<SimulatedCloud>;
+
+impl RandomRun {
+    pub(super) async fn follow_advice(self) {
+        let mut helper = self.life(self.plan.next, HELPER);
+        let nonces = helper.nonces();
+        while self.plan.actors.iter().any(|actor| actor.kind == ActorKind::Releaser) {
+            sleep(Duration::from_secs(120)).await;
+            let mut machine = helper.controller(Arc::clone(&nonces));
+            let Ok(seen) = machine.read_for_release().await else { continue };
+            // Like `status`, which knows only this cluster and the configuration of the other machines.
+            let shown = Observation { other_droplets: None, ..seen.clone() };
+            let policy = self.plan.policy.in_force(&seen);
+            let progress = ReleaseProgress::new(&shown, &self.plan.spec, &policy);
+            lock(&self.checker).note(&self.clock, &progress.text);
+            if let NextStep::Blocked(blockage) = progress.step {
+                lock(&self.checker).tally.freed += 1;
+                Box::pin(helper.free(&blockage, &seen, &mut machine)).await;
+            }
+            for finding in findings(&shown, &self.plan.spec, &policy) {
+                if let FindingKind::Release(ReleaseFinding::ClonesFail { command, .. }) = finding.kind {
+                    Box::pin(helper.command(command, &seen, &mut machine)).await;
+                }
+            }
+        }
+    }
+}
+
+impl Living {
+    pub(super) async fn releaser(&mut self) {
+        let mut machine = self.controller(self.nonces());
+        while !self.is_over() {
+            if let Ok(seen) = machine.read_for_release().await {
+                Box::pin(self.ask_for_something(&seen, &mut machine)).await;
+            }
+            sleep(Duration::from_secs(self.rng.u64(1..60))).await;
+        }
+    }
+
+    async fn ask_for_something(&mut self, seen: &Observation, machine: &mut Machine) {
+        let until = seen.at + Duration::from_secs(self.rng.u64(60..900));
+        let snapshot = self.rng.choice(seen.snapshots.iter().rev().take(4)).map(|image| image.id);
+        let what = match self.rng.u8(0..16) {
+            0 => {
+                return self.change_account("deletes a snapshot", |world, _| {
+                    if let Some(id) = snapshot {
+                        world.delete_snapshot(id);
+                    }
+                });
+            }
+            1 => return self.change_account("erases the tags", erase_tags),
+            2 => {
+                let tag = Pause { until }.tag("web");
+                self.change_account("creates a pause", |world, _| world.create_tag(&tag).unwrap());
+                sleep(self.run.plan.scenario.consistency.tag_usable_after).await;
+                return self.change_account("pauses", |world, base| world.tag_droplet(&tag, base).unwrap());
+            }
+            3 => {
+                let min = self.rng.usize(1..=3);
+                let limits = TemporaryLimits { at: seen.at, until, min, max: min + self.rng.usize(0..=3) };
+                return run(machine, Change::Limit(Some(limits))).await;
+            }
+            4..=6 => "--undo".to_owned(),
+            7 | 8 => String::new(),
+            9 => snapshot.unwrap_or_default().to_string(),
+            10 => seen.release.as_ref().map_or(0, |release| release.in_use.image).to_string(),
+            _ => {
+                let add = if self.rng.bool() { World::add_snapshot } else { World::add_built_image };
+                let flaw = [Flaw::None, Flaw::None, Flaw::None, Flaw::Dead, Flaw::Errors][self.rng.usize(0..5)];
+                self.run.world.with(|world| add(world, "next", flaw)).to_string()
+            }
+        };
+        let size = if what == "--undo" { String::new() } else { format!("--size {}", SIZES[self.rng.usize(0..4)].0) };
+        let options: Vec<&str> =
+            [&size, "--extra", "--retire-base"].into_iter().filter(|_| self.rng.u8(0..3) == 0).collect();
+        self.command(&format!("dropscale deploy {what} {}", options.join(" ")), seen, machine).await;
+    }
+
+    fn change_account(&self, what: &str, change: impl FnOnce(&mut World, u64)) {
+        self.run.world.with(|world| {
+            let base = world.droplets().find(|droplet| droplet.name == self.run.plan.spec.base_droplet).unwrap().id;
+            change(world, base);
+            lock(&self.run.checker).account_changed(what, world);
+        });
+    }
+
+    /// Runs the command that a blockage shows. Some need a person to raise a limit.
+    async fn free(&mut self, blockage: &Blockage, seen: &Observation, machine: &mut Machine) {
+        let is_raised = self.raise_limit(&blockage.refusal, blockage.command.is_some());
+        let line = blockage.command.as_deref().filter(|_| !is_raised);
+        self.command(line.unwrap_or("dropscale deploy"), seen, machine).await;
+    }
+
+    /// Raises the limit that a refusal names, if it has no command instead.
+    fn raise_limit(&self, refusal: &Refusal, has_command: bool) -> bool {
+        use dropscale::cluster::FailureClass::Limit;
+        use dropscale::policy::NotReleased::{Blocked, TooExpensive};
+        match refusal {
+            Refusal::BackingOff { class: Limit, .. } => self.run.world.with(|world| world.set_droplet_limit(100)),
+            Refusal::NotReleased(Blocked { why, .. }) => return self.raise_limit(why, has_command),
+            _ if has_command => return false,
+            Refusal::DropletLimit { .. } => self.run.world.with(|world| world.set_droplet_limit(100)),
+            Refusal::SpendingLimit { .. } | Refusal::NotReleased(TooExpensive { .. }) => {
+                lock(&self.run.checker).configured.max_monthly_cost = None;
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    async fn command(&mut self, line: &str, seen: &Observation, machine: &mut Machine) {
+        lock(&self.run.checker).asks(&self.run.clock, line);
+        let find = |name: Option<String>| {
+            let is_named = |droplet: &&dropscale::cluster::Droplet| {
+                [&droplet.name, &droplet.id.to_string()].contains(&name.as_ref().unwrap())
+            };
+            let id = seen.members.iter().map(|member| &member.droplet).find(is_named).unwrap().id;
+            lock(&self.run.checker).requested.insert(id.0);
+            id
+        };
+        let change = match Cli::try_parse_from(line.split_whitespace()).unwrap().command.unwrap() {
+            CliCommand::Deploy(args) => return self.deploy(&args, seen, machine).await.unwrap_or_default(),
+            CliCommand::Attach(args) => Change::Attach(find(args.name)),
+            CliCommand::Down(args) => Change::Down(Selection::Droplets(vec![find(args.name)])),
+            CliCommand::Limits(args) => {
+                let (min, until) = (self.run.plan.policy.in_force(seen).min, seen.at + Duration::from_secs(6 * 3600));
+                Change::Limit(Some(TemporaryLimits { at: seen.at, until, min, max: args.max.unwrap().into() }))
+            }
+            _ => unreachable!("{line}"),
+        };
+        run(machine, change).await;
+    }
+
+    async fn deploy(
+        &mut self,
+        args: &dropscale::commands::DeployArgs,
+        seen: &Observation,
+        machine: &mut Machine,
+    ) -> Option<()> {
+        let RandomRun { plan, clock, world, checker, .. } = self.run.clone();
+        let deployment = match (&args.snapshot, Deployment::resume(seen)) {
+            _ if args.undo => Deployment::undo(seen)?,
+            (None, Some(running)) => running,
+            (name, _) => {
+                let name = name
+                    .clone()
+                    .unwrap_or_else(|| world.with(|world| world.add_snapshot("fresh", Flaw::None)).to_string());
+                let image = dropscale::observe::find_image(&*self.cloud(), &name).await.ok()?.ok()?;
+                let deployment = Deployment::of(&image, args.size.as_deref(), seen, &plan.spec).ok()?;
+                Deployment { is_fresh: args.snapshot.is_none(), ..deployment }
+            }
+        };
+        if args.retire_base == Some(true) {
+            lock(&checker).requested.extend(seen.base.map(|base| base.0));
+        }
+        let longest = if self.rng.bool() { 300 } else { 3000 };
+        let (patience, caller) = (Duration::from_secs(self.rng.u64(0..longest)), self.caller);
+        let signal = async {
+            sleep(patience).await;
+            if caller == HELPER {
+                pending::<()>().await;
+            }
+            lock(&checker).stops(&clock, caller);
+        };
+        let say = |text: &str| lock(&checker).note(&clock, text);
+        let end = machine
+            .release(&deployment.with_options(args.extra, args.retire_base), &say, Arc::new(|_| {}), signal)
+            .await;
+        say(&format!("{:?}", end.result));
+        if let (Err(ReleaseError::Refused(refusal)), HELPER) = (&end.result, caller) {
+            self.raise_limit(refusal, false);
+        }
+        if matches!((&end.result, caller), (Err(ReleaseError::Blocked(why)), HELPER) if why.contains("droplet limit")) {
+            world.with(|world| world.set_droplet_limit(100));
+        }
+        lock(&checker).tally.released += u64::from(end.result.is_ok());
+        Some(())
+    }
+}
+
+async fn run(machine: &Machine, change: Change) {
+    machine.run(Operation::requested(change), Arc::new(|_| {}), pending()).await;
+}
+
+/// Does what Terraform does. Locks stay: without them, nothing keeps two machines apart.
+fn erase_tags(world: &mut World, base: u64) {
+    let tags = world.droplets().find(|droplet| droplet.id == base).unwrap().tags.clone();
+    for tag in tags.iter().filter(|tag| tag.starts_with("dropscale") && Lock::parse("web", tag).is_none()) {
+        world.untag_droplet(tag, base).unwrap();
+    }
+}

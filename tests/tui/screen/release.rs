@@ -1,0 +1,72 @@
+//! Releases and errors on the screen.
+
+use std::sync::Arc;
+
+use crossterm::event::KeyCode;
+use dropscale::cluster::{Image, Release, ReleaseState, Version};
+use dropscale::findings::{Finding, FindingKind};
+use dropscale::scaling::{Change, Operation};
+use dropscale::tui::Task;
+use dropscale::tui::fixtures::Fixture;
+use dropscale::worker::Command;
+
+use super::Screen;
+
+const NEW: u64 = 7;
+
+fn with_new_snapshot() -> Screen {
+    let mut screen = Screen::new(Fixture::new(3));
+    screen.update_observation(|seen| {
+        let old = seen.snapshot.clone().unwrap();
+        let new = Image {
+            id: NEW,
+            name: "web-next".to_owned(),
+            created_at: Some(seen.at),
+            droplet: seen.base,
+            ..old.clone()
+        };
+        seen.snapshots = [old, new].into();
+    });
+    screen
+}
+
+#[test]
+fn a_snapshot_is_chosen_from_a_list_and_confirmed() {
+    let mut screen = with_new_snapshot();
+    screen.keys("N");
+    screen.expect("in use");
+    assert!(screen.press(KeyCode::Enter).is_empty());
+    screen.expect("web-next");
+    let tasks = screen.keys("y");
+    let [Task::Send(Command::Run { operation: Operation { change: Change::Deploy(deployment), .. }, .. })] = &tasks[..]
+    else {
+        panic!("{tasks:?}\n{}", screen.text());
+    };
+    assert_eq!(deployment.version().image, NEW);
+}
+
+#[test]
+fn versions_are_shown_while_they_differ() {
+    let mut screen = with_new_snapshot();
+    screen.expect_absent("VERSION");
+    screen.update_observation(|seen| {
+        let [in_use, other] =
+            [0, 1].map(|i| Version { image: seen.snapshots[i].id, size: seen.members[0].droplet.size.slug.clone() });
+        seen.release = Some(Release { number: 1, state: ReleaseState::Trial, in_use, other, has_extra: false });
+        seen.releasing = Some(1);
+        seen.members[2].droplet.image = Some(seen.snapshots[1].clone());
+    });
+    screen.expect("VERSION");
+    screen.expect("Releasing web-next");
+}
+
+#[test]
+fn server_errors_get_a_chart_even_in_a_small_terminal() {
+    let mut screen = Screen::new(Fixture::new(3));
+    screen.resize(80, 24);
+    screen.expect_absent("Server errors");
+    let finding = Finding::for_cluster(FindingKind::ServerErrors { percent: 66.0, released: None });
+    screen.update(|state| state.clusters[0].findings = Arc::new(vec![finding]));
+    screen.expect("Server errors");
+    assert!(!screen.text().lines().next().unwrap().contains("healthy"), "{}", screen.text());
+}

@@ -1,0 +1,10 @@
+//! The terminal interface in a real pseudo-terminal, which `pty` provides. `session` tests the start, the end and the keys,
+//! `frames` what is written, and `mouse` the mouse, all with the fake worker in `actor`. `demo` and `cloud` run the real program.
+
+mod actor;
+mod cloud;
+mod demo;
+mod frames;
+mod mouse;
+pub mod pty;
+mod session;
