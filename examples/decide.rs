@@ -13,14 +13,17 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::{BufRead, Write, stdin, stdout};
 use std::sync::Arc;
+use std::time::Duration;
 
 use dropscale::backtest::cluster;
 use dropscale::cluster::{ClusterSpec, Estimate, LoadSample, Metric, Nonce, Observation, OperationTag, Sample, Series};
-use dropscale::policy::target::LOOKBACK_STEPS;
 use dropscale::policy::{FORECAST_RANGE, ForecastMode, Policy, ScalingAction, decide};
 use dropscale::simulator::Scenario;
 use jiff::Timestamp;
 use serde::Deserialize;
+
+/// How long the CPU usage is kept.
+const LOOKBACK: Duration = Duration::from_secs(90 * 60);
 
 #[derive(Deserialize)]
 struct Input {
@@ -90,8 +93,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             Arc::make_mut(&mut requests).merge(sample.requests.map(|value| Sample { at, value }));
             history.push(sample.into_load()?);
         }
-        let first = history.len().saturating_sub(LOOKBACK_STEPS as usize);
-        history.drain(..first);
+        history.retain(|sample| sample.at >= at - LOOKBACK);
         Arc::make_mut(&mut requests).forget_before(at - FORECAST_RANGE);
         let mut observation = Observation { history, requests, ..observe(&spec, at, counts) };
         for member in observation.members.iter_mut().skip(1) {

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::Policy;
-use super::target::{LOOKBACK_STEPS, round_up};
+use super::target::round_up;
 use crate::cluster::{LoadSample, Metric, Observation, Series, elapsed, plural};
 
 /// How far back the forecast looks.
@@ -21,42 +21,50 @@ const HOUR_S: i64 = 3600;
 /// How many hours and how many days the forecast looks back.
 const HOURS: i64 = 7 * 24;
 const DAYS: i64 = 14;
-/// The weight of this time of day, so that 14 days count about as much as the other hours.
-const DAY_WEIGHT: f64 = 4.0;
+/// The weight of this time of day. Most traffic follows the day more than the hour, so 14 days count as much as all other hours.
+const DAY_WEIGHT: f64 = 12.0;
 
-/// How many steps are compared with the moment before: an hour, which contains every hourly job once.
-const STEPS_BEFORE: i64 = 30;
-/// The steps in which a droplet that is added now starts to serve. If droplets are created slowly, they are later.
-const STEPS_UNTIL_SERVING: i64 = 3;
-/// A droplet that is needed again within this many steps is not removed: keeping it costs less than a new one.
-const STEPS_BEFORE_REMOVAL: i64 = 8;
-/// How many of the last samples must agree before a droplet is removed, and how many if the past is hardly known.
-const AGREEING_SAMPLES: usize = 3;
-const AGREEING_SAMPLES_IF_UNKNOWN: usize = 4;
+/// How far back the droplets' metrics are used.
+const LOOKBACK: Duration = Duration::from_secs(90 * 60);
+/// A moment is compared with this time before it, which contains every hourly job once.
+const HOUR_BEFORE: Duration = Duration::from_secs(60 * 60);
+/// A droplet that is added now serves within this time. If droplets are created slowly, it takes longer.
+const UNTIL_SERVING: Duration = Duration::from_secs(6 * 60);
+/// What a reaction takes besides the creation. An addition covers the highest work of that long, up to when the droplet serves.
+const REACTION_TIME: Duration = Duration::from_secs(4 * 60);
+/// A droplet that is needed again within this time is not removed: keeping it costs less than a new one.
+const BEFORE_REMOVAL: Duration = Duration::from_secs(16 * 60);
+/// How long the last samples must agree before a droplet is removed, and how long if the past is hardly known.
+const AGREEMENT: Duration = Duration::from_secs(6 * 60);
+const AGREEMENT_IF_UNKNOWN: Duration = Duration::from_secs(8 * 60);
+/// Samples that must agree are this far apart. With short steps, a forecast from each of them would take too long.
+const SAMPLE_SPACING: Duration = Duration::from_secs(2 * 60);
 
 /// The share of similar moments that an addition covers, and a removal.
-const COVERED: f64 = 0.92;
-const COVERED_AFTER_REMOVAL: f64 = 0.98;
+const COVERED: f64 = 0.9;
+const COVERED_AFTER_REMOVAL: f64 = 0.95;
 /// What happened less often is not usual.
 const USUAL: usize = 3;
 /// With fewer earlier moments, the plain target counts as well.
 const ENOUGH_MOMENTS: f64 = 24.0;
 
-/// Known moments may exceed the target by half, but reach at most this CPU usage.
+/// Known moments may exceed the target by half, but are planned for at most this CPU usage. Responses get slow from about 90% on, and
+/// the rest is room for what the forecast misses.
 const PEAK_ALLOWANCE: f64 = 1.5;
-const MAX_CPU: f64 = 90.0;
-/// From this CPU usage on, a part of the work is hidden: at 100%, half as much again is assumed.
-const CROWDED_CPU: f64 = 80.0;
+const MAX_CPU: f64 = 80.0;
+/// From this CPU usage on, a part of the work is hidden: at 100%, half as much again is assumed. It is above `MAX_CPU`, or
+/// noise would add droplets.
+const CROWDED_CPU: f64 = 85.0;
 /// From this CPU usage on, the load balancer's requests are only a lower bound.
 const SATURATED_CPU: f64 = 93.0;
 
 /// Less than this above the hour before is never a surprise.
 const SURPRISE: f64 = 0.2;
-/// A fall below this share of the hour before may be an outage, after which everyone returns at once.
-const SUDDEN_FALL: f64 = 0.5;
-/// One sample is enough to add droplets if they are needed by this margin. Otherwise two must show it, by the smaller one.
-const CLEAR_NEED: f64 = 0.1;
-const CONFIRMED_NEED: f64 = 0.03;
+/// A fall below this share of the hour before may be an outage, after which everyone returns at once. A fall to a third is ordinary
+/// when an event ends.
+const OUTAGE: f64 = 0.25;
+/// Droplets are added only if they are needed by this margin, so that noise changes little. A plan for 80% CPU tolerates 85%.
+const TOLERANCE: f64 = 0.06;
 /// Nothing is removed until the newest clone is this old.
 const SETTLED_AFTER: Duration = Duration::from_secs(16 * 60);
 
@@ -99,9 +107,10 @@ impl Forecast {
     pub fn explain_removal(&self) -> String {
         let later = self.later.unwrap_or(self.droplets);
         format!(
-            "work for {:.1} droplets, it usually needs at most {} in the next 16 minutes",
+            "work for {:.1} droplets, it usually needs at most {} in the next {} minutes",
             self.work,
-            plural(later, "droplet")
+            plural(later, "droplet"),
+            BEFORE_REMOVAL.as_secs() / 60
         )
     }
 }
@@ -118,21 +127,18 @@ pub fn forecast(
     let past = PastRequests::new(&observation.requests, policy)?;
     let work = Work::new(&observation.history, metric, target, &past, observation.at)?;
     let last = work.levels.last()?;
-    let creation = observation.creation_time.unwrap_or_default().as_secs().cast_signed() / past.step_s;
-    let until = STEPS_UNTIL_SERVING.max(creation + 2);
-    let soon = |level: &WorkLevel| past.expect(level, work.per_request, (until - 2, until), COVERED);
-    let (expected, trust) = soon(last);
-    let needed = work.needed(last.low, expected, trust);
-    // With `scale_up_after`, each sample since then must show the need.
-    let confirming = 2 + usize::try_from(policy.stabilization_up.as_secs().cast_signed() / past.step_s).unwrap_or(0);
-    let recent = || work.levels.iter().rev().take(confirming);
-    let exceeds = |level: &WorkLevel, margin: f64| {
-        let (expected, trust) = soon(level);
-        round_up(work.needed(level.low, expected, trust) * (1.0 - margin)) > current
+    let creation = past.whole_steps(observation.creation_time.unwrap_or_default());
+    let until = past.steps(UNTIL_SERVING).max(creation + past.steps(REACTION_TIME));
+    let window = (until - past.steps(REACTION_TIME), until);
+    let soon = |level: &WorkLevel| {
+        let (expected, trust) = past.expect(level, work.per_request, window, COVERED);
+        (level.needed(level.low, expected, trust), trust)
     };
-    let is_clear = policy.stabilization_up.is_zero() && exceeds(last, CLEAR_NEED);
-    let is_confirmed = || recent().count() == confirming && recent().all(|level| exceeds(level, CONFIRMED_NEED));
-    let is_certain = is_clear || is_confirmed();
+    let (needed, trust) = soon(last);
+    // With `scale_up_after`, the samples since then must all show the need.
+    let confirming = count(past.whole_steps(policy.stabilization_up) + 1);
+    let exceeds = |level: &WorkLevel| round_up(soon(level).0 * (1.0 - TOLERANCE)) > current;
+    let is_certain = work.levels.len() >= confirming && work.latest(confirming, &past).all(exceeds);
     let droplets = round_up(needed);
     let droplets = if is_certain { droplets } else { droplets.min(current) };
     let within = Duration::from_secs((until * past.step_s).unsigned_abs());
@@ -158,6 +164,15 @@ struct WorkLevel {
     high: f64,
     /// What the requests do not explain, such as an hourly job.
     unexplained: f64,
+    /// The factor by which a surprise gets more droplets than the work.
+    reserve: f64,
+}
+
+impl WorkLevel {
+    /// Returns the droplets that are needed, as far as the past can be trusted. Surprises get the target.
+    fn needed(&self, work: f64, expected: f64, trust: f64) -> f64 {
+        work.max(expected) * trust + work * self.reserve * (1.0 - trust)
+    }
 }
 
 /// The recent work of the cluster.
@@ -166,15 +181,13 @@ struct Work {
     levels: Vec<WorkLevel>,
     /// How much work a request per second is.
     per_request: f64,
-    /// How much more a droplet may do than the target says.
-    allowance: f64,
 }
 
 impl Work {
     fn new(history: &[LoadSample], metric: Metric, target: f64, past: &PastRequests, now: Timestamp) -> Option<Self> {
         let is_cpu = metric == Metric::Cpu;
         let limit = if is_cpu { (target * PEAK_ALLOWANCE).min(MAX_CPU).max(target) } else { target * PEAK_ALLOWANCE };
-        let recent = history.iter().filter(|sample| elapsed(sample.at, now) <= past.step() * LOOKBACK_STEPS);
+        let recent = history.iter().filter(|sample| elapsed(sample.at, now) <= LOOKBACK);
         let samples: Vec<_> = recent
             .filter_map(|sample| {
                 let step = past.step_of(sample.at);
@@ -203,32 +216,32 @@ impl Work {
             let value = by_requests.map_or(measured, |work| work.clamp(measured - noise, measured + noise));
             let unexplained = explained.map_or(0.0, |work| estimate.value * droplets - work * 1.05 - noise).max(0.0);
             let margin = estimate.margin * droplets;
-            WorkLevel { step, value, low: value - margin, high: value + margin, unexplained }
+            // The hidden work is a guess for the same unknown rise as the reserve, so only the larger one counts.
+            let reserve = (limit / target / (1.0 + hidden)).max(1.0);
+            WorkLevel { step, value, low: value - margin, high: value + margin, unexplained, reserve }
         });
         let levels: Vec<WorkLevel> = levels.collect();
-        (!levels.is_empty()).then_some(Self { levels, per_request, allowance: limit / target })
+        (!levels.is_empty()).then_some(Self { levels, per_request })
     }
 
-    /// Returns the droplets that are needed, as far as the past can be trusted. Surprises get the target.
-    fn needed(&self, work: f64, expected: f64, trust: f64) -> f64 {
-        work.max(expected) * trust + work * self.allowance * (1.0 - trust)
+    /// Returns the levels that stand for this many of the last samples, newest first.
+    fn latest(&self, samples: usize, past: &PastRequests) -> impl Iterator<Item = &WorkLevel> {
+        self.levels.iter().rev().take(samples).step_by(count(past.steps(SAMPLE_SPACING)))
     }
 
     /// Returns the most droplets that are needed until a removal has paid off.
     fn needed_later(&self, past: &PastRequests, trust: f64, policy: &Policy) -> usize {
-        let agreeing = if trust >= 1.0 { AGREEING_SAMPLES } else { AGREEING_SAMPLES_IF_UNKNOWN };
-        let latest = || self.levels.iter().rev();
+        let agreement = if trust >= 1.0 { AGREEMENT } else { AGREEMENT_IF_UNKNOWN };
         let last = self.levels.last().map_or(0, |level| level.step);
-        let unexplained = latest().take_while(|level| last - level.step < STEPS_BEFORE).map(|level| level.unexplained);
-        let jobs = unexplained.fold(0.0, f64::max);
-        let by_past = latest().take(agreeing).map(|level| {
+        let within = |steps: i64| self.levels.iter().rev().take_while(move |level| last - level.step < steps);
+        let jobs = within(past.steps(HOUR_BEFORE)).map(|level| level.unexplained).fold(0.0, f64::max);
+        let by_past = self.latest(count(past.steps(agreement)), past).map(|level| {
             let ago = last - level.step;
-            let window = (ago + 1, ago + STEPS_BEFORE_REMOVAL);
+            let window = (ago + 1, ago + past.steps(BEFORE_REMOVAL));
             let (expected, trust) = past.expect(level, self.per_request, window, COVERED_AFTER_REMOVAL);
-            self.needed(level.high, expected, trust) * (1.0 + CONFIRMED_NEED) + jobs
+            level.needed(level.high, expected, trust) + jobs
         });
-        let patience = policy.stabilization_down.as_secs().cast_signed() / past.step_s;
-        let recent = latest().take_while(|level| last - level.step <= patience).map(|level| level.high);
+        let recent = within(past.whole_steps(policy.stabilization_down) + 1).map(|level| level.high);
         round_up(by_past.chain(recent).fold(0.0, f64::max))
     }
 }
@@ -271,8 +284,14 @@ impl PastRequests {
         Some(Self { step_s, first, rates, sums, moments })
     }
 
-    fn step(&self) -> Duration {
-        Duration::from_secs(self.step_s.unsigned_abs())
+    /// Returns how many steps it takes to cover a duration.
+    fn steps(&self, duration: Duration) -> i64 {
+        duration.as_secs().div_ceil(self.step_s.unsigned_abs()).cast_signed()
+    }
+
+    /// Returns how many steps fit into a duration.
+    fn whole_steps(&self, duration: Duration) -> i64 {
+        duration.as_secs().cast_signed() / self.step_s
     }
 
     fn step_of(&self, at: Timestamp) -> i64 {
@@ -287,7 +306,8 @@ impl PastRequests {
     /// Returns the mean of the hour that ends with a step.
     fn hour(&self, step: i64) -> f64 {
         let index = |step: i64| usize::try_from(step - self.first).unwrap_or(0).min(self.rates.len());
-        let ((from, before), (to, after)) = (self.sums[index(step + 1 - STEPS_BEFORE)], self.sums[index(step + 1)]);
+        let (from, before) = self.sums[index(step + 1 - self.steps(HOUR_BEFORE))];
+        let (to, after) = self.sums[index(step + 1)];
         if after > before { (to - from) / (after - before) } else { 0.0 }
     }
 
@@ -318,18 +338,19 @@ impl PastRequests {
         (level.value + rise(&mut cases, covered) * spread(level.value), trust)
     }
 
-    /// Returns false right after a change, and after a sudden fall that the past does not know.
+    /// Returns false right after a change, and after what may be an outage.
     fn may_remove(&self, last: &WorkLevel, observation: &Observation) -> bool {
         let is_new = |created_at: Timestamp| elapsed(created_at, observation.at) < SETTLED_AFTER;
         let mut members = observation.members.iter().filter(|member| Some(member.droplet.id) != observation.base);
         self.rate(last.step).is_some()
             && !members.any(|member| is_new(member.droplet.created_at))
-            && !(last.step - STEPS_BEFORE..=last.step).any(|step| self.has_fallen(step))
+            && !(last.step - self.steps(HOUR_BEFORE)..=last.step).any(|step| self.is_outage(step))
     }
 
-    fn has_fallen(&self, step: i64) -> bool {
+    /// Returns true if the requests fell very far, and hardly ever did at earlier moments.
+    fn is_outage(&self, step: i64) -> bool {
         let fall = |step: i64| Some(self.rate(step)? / self.hour(step).max(f64::MIN_POSITIVE));
-        let Some(now) = fall(step).filter(|share| *share < SUDDEN_FALL) else { return false };
+        let Some(now) = fall(step).filter(|share| *share < OUTAGE) else { return false };
         self.moments.iter().filter(|(back, _)| fall(step - back).is_some_and(|share| share <= now)).count() < USUAL
     }
 }
@@ -363,6 +384,10 @@ fn rise(cases: &mut [(f64, f64, f64)], covered: f64) -> f64 {
         }
     }
     found
+}
+
+fn count(steps: i64) -> usize {
+    usize::try_from(steps).unwrap_or(0)
 }
 
 /// Traffic varies with the square root of its size. An idle cluster stays calm.

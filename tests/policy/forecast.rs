@@ -1,9 +1,11 @@
 //! The forecast from earlier moments that were like this one.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use dropscale::cluster::{Metric, Observation, Sample, Series};
+use dropscale::cluster::{LoadSample, Metric, Observation, Sample, Series};
 use dropscale::policy::{Decision, ForecastMode, Policy, ScalingAction, decide};
+use jiff::{SignedDuration, Timestamp};
 
 use super::target::{history, policy, with_history};
 use super::{at, spec};
@@ -31,7 +33,7 @@ fn decide_with(observation: &Observation, forecast: ForecastMode) -> Decision {
 /// Traffic that doubles every day within ten minutes, starting in two minutes.
 fn office(step: i64) -> f64 {
     let until = (step % DAY + DAY) % DAY;
-    if until == 0 { 300.0 } else { [600.0, 300.0][usize::from(until < DAY / 2)] }
+    if until == 0 { 296.0 } else { [592.0, 296.0][usize::from(until < DAY / 2)] }
 }
 
 #[test]
@@ -39,12 +41,12 @@ fn it_starts_droplets_before_they_are_needed() {
     let observation = cluster(4, 14, office);
     for mode in [ForecastMode::On, ForecastMode::Full] {
         let decision = decide_with(&observation, mode);
-        assert_eq!((decision.action, decision.desired), (ScalingAction::Up, 7), "{decision}");
-        let text = "scale up: work for 3.3 droplets, it usually grows by up to 100% within 6 minutes: needs 7";
+        assert_eq!((decision.action, decision.desired), (ScalingAction::Up, 8), "{decision}");
+        let text = "scale up: work for 3.7 droplets, it usually grows by up to 100% within 6 minutes: needs 8";
         assert_eq!(decision.to_string(), text);
     }
     let advice = decide_with(&observation, ForecastMode::Advise);
-    assert_eq!((advice.desired, advice.forecast.unwrap().droplets), (5, 7));
+    assert_eq!((advice.desired, advice.forecast.unwrap().droplets), (5, 8));
     assert_eq!(decide_with(&observation, ForecastMode::Off).forecast, None);
 }
 
@@ -65,13 +67,13 @@ fn a_surprise_gets_the_target() {
     let jump = |step: i64| if step < 1 { 700.0 } else { 300.0 };
     let decision = decide_with(&cluster(10, 14, jump), ForecastMode::Full);
     assert_eq!(decision.desired, 12, "{decision}");
-    assert!(decision.to_string().contains("too little like it is known, so it may grow by up to 50%"), "{decision}");
+    assert!(decision.to_string().contains("too little like it is known, so it may grow by up to 33%"), "{decision}");
 }
 
 #[test]
 fn only_what_is_usually_not_needed_is_removed() {
-    let decision = decide_with(&cluster(9, 14, |_| 300.0), ForecastMode::Full);
-    let text = "scale down: work for 3.3 droplets, it usually needs at most 4 droplets in the next 16 minutes";
+    let decision = decide_with(&cluster(9, 14, |_| 296.0), ForecastMode::Full);
+    let text = "scale down: work for 3.7 droplets, it usually needs at most 4 droplets in the next 16 minutes";
     assert_eq!((decision.desired, decision.to_string().as_str()), (4, text));
     let mut young = cluster(9, 14, |_| 300.0);
     young.members[3].droplet.created_at = at(-600);
@@ -84,6 +86,58 @@ fn only_what_is_usually_not_needed_is_removed() {
     busy.value = 75.0;
     let decision = decide_with(&Observation { history, ..job }, ForecastMode::Full);
     assert_eq!(decision.desired, 8, "a job that makes no requests will run again: {decision}");
+}
+
+#[test]
+fn it_leaves_room_below_the_cpu_usage_at_which_responses_get_slow() {
+    let desired = |serving: usize, rate: f64| decide_with(&cluster(serving, 14, |_| rate), ForecastMode::Full).desired;
+    assert_eq!(desired(9, 345.0), 5, "4 droplets would be at 86%");
+    assert_eq!(desired(9, 315.0), 4, "4 droplets are at 79%");
+}
+
+#[test]
+fn an_ordinary_fall_is_no_outage() {
+    // An event has ended: the traffic fell to a third within 16 minutes, and has stayed there for 20.
+    let after_event = |step: i64| (200.0 + 50.0 * (step - 10) as f64).clamp(200.0, 600.0);
+    let decision = decide_with(&cluster(9, 14, after_event), ForecastMode::Full);
+    assert_eq!(decision.desired, 3, "{decision}");
+}
+
+#[test]
+fn a_surprise_that_saturates_the_cluster_gets_one_reserve() {
+    let jump = |step: i64| if step < 1 { 1100.0 } else { 300.0 };
+    let decision = decide_with(&cluster(9, 14, jump), ForecastMode::Full);
+    assert_eq!(decision.to_string(), "scale up: work for 16.9 droplets: needs 17");
+}
+
+#[test]
+fn a_need_must_last_for_scale_up_after() {
+    let policy = Policy { forecast: ForecastMode::Full, stabilization_up: Duration::from_secs(240), ..policy() };
+    let desired = |samples: i64| {
+        let jump = |step: i64| if step < samples { 700.0 } else { 300.0 };
+        decide(&cluster(10, 14, jump), &spec(), &policy).desired
+    };
+    assert_eq!([desired(2), desired(3)], [10, 12]);
+}
+
+#[test]
+fn shorter_steps_give_the_same_decisions() {
+    const SHORT_STEP: i64 = 10;
+    let outage = |step: i64| if step < 20 { 64.0 } else { 600.0 };
+    let cases: [(usize, &dyn Fn(i64) -> f64); 3] = [(4, &office), (9, &|_| 296.0), (9, &outage)];
+    for (serving, rate) in cases {
+        let usual = cluster(serving, 14, rate);
+        let split = |end: Timestamp| {
+            (0..STEP / SHORT_STEP).rev().map(move |step| end - SignedDuration::from_secs(step * SHORT_STEP))
+        };
+        let requests = usual.requests.samples().iter().flat_map(|s| split(s.at).map(|at| Sample { at, ..*s }));
+        let history = usual.history.iter().flat_map(|s| split(s.at).map(|at| LoadSample { at, ..s.clone() }));
+        let short =
+            Observation { requests: Arc::new(Series::new(requests)), history: history.collect(), ..usual.clone() };
+        let metrics_step = Duration::from_secs(SHORT_STEP.unsigned_abs());
+        let decision = decide(&short, &spec(), &Policy { forecast: ForecastMode::Full, metrics_step, ..policy() });
+        assert_eq!(decision.to_string(), decide_with(&usual, ForecastMode::Full).to_string());
+    }
 }
 
 #[test]
