@@ -1,31 +1,127 @@
-//! Runs the programs that users have configured.
+//! Runs the programs that users have configured. They get none of our own variables, since those may contain the token.
 
+use std::fmt;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use rustix::fs::{Access, access};
 use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-/// Runs a program with these variables, and fails unless it succeeds in time. It gets none of our own variables, since they may
-/// contain the token. One that hangs is killed with its children.
-pub async fn run(
-    words: &[String],
-    variables: impl IntoIterator<Item = (&'static str, String)>,
-    limit: Duration,
-) -> Result<(), String> {
-    let (program, arguments) = words.split_first().ok_or("no command")?;
+use crate::text::clean;
+
+/// The most bytes of each output that are kept.
+const MAX_OUTPUT_BYTES: usize = 1024;
+
+/// How long the output may take after the program has ended. What it has started in the background can keep the pipe open.
+const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// One run of a program.
+#[derive(Debug, Clone)]
+pub struct HookCall {
+    /// The program and its arguments.
+    pub words: Vec<String>,
+    /// Its environment, besides `PATH`, `HOME` and `LANG`.
+    pub variables: Vec<(&'static str, String)>,
+    /// After this time, it is killed with its children.
+    pub limit: Duration,
+    /// Whether its output is read. Otherwise it is discarded.
+    pub has_output: bool,
+}
+
+/// The reason why a program did not succeed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum HookError {
+    /// It was not started, or its shell did not find a command.
+    #[error("{0}")]
+    CannotRun(String),
+    /// It was killed at its limit.
+    #[error("it did not end in time")]
+    TimedOut,
+    /// It has ended with an error.
+    #[error("{text}")]
+    Failed {
+        /// Its exit code, unless a signal has ended it.
+        code: Option<i32>,
+        /// The exit status, and the last line of its errors.
+        text: String,
+    },
+}
+
+/// Runs programs. Simulations in virtual time have their own.
+pub trait Hooks: fmt::Debug + Send + Sync {
+    /// Returns the standard output of a program that succeeds. Dropping the future kills the program.
+    fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>>;
+}
+
+/// Runs programs on this machine.
+#[derive(Debug)]
+pub struct Processes;
+
+impl Hooks for Processes {
+    fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
+        Box::pin(run(call))
+    }
+}
+
+async fn run(HookCall { words, variables, limit, has_output }: HookCall) -> Result<String, HookError> {
+    let cannot_run = |error: std::io::Error| HookError::CannotRun(error.to_string());
+    let (program, arguments) = words.split_first().ok_or_else(|| HookError::CannotRun("no command".to_owned()))?;
     let inherited = ["PATH", "HOME", "LANG"].into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
+    let output = || if has_output { Stdio::piped() } else { Stdio::null() };
     let mut command = Command::new(program);
     command.args(arguments).env_clear().envs(inherited).envs(variables).process_group(0);
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    let mut child = command.spawn().map_err(|error| error.to_string())?;
+    let mut child = command.stdin(Stdio::null()).stdout(output()).stderr(output()).spawn().map_err(cannot_run)?;
     let mut group = RunningGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
-    let status = timeout(limit, child.wait()).await.map_err(|_| "it did not end in time")?;
+    let (mut out, mut errors) = (Vec::new(), Vec::new());
+    let status = {
+        let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+        let mut reading = Box::pin(futures::future::join(read_end(stdout, &mut out), read_end(stderr, &mut errors)));
+        let ending = async {
+            tokio::select! {
+                _ = &mut reading => child.wait().await,
+                status = child.wait() => {
+                    let _ = timeout(LAST_OUTPUT_TIMEOUT, reading).await;
+                    status
+                }
+            }
+        };
+        timeout(limit, ending).await.map_err(|_| HookError::TimedOut)?.map_err(cannot_run)?
+    };
     // What it has started in the background may continue.
     group.0 = None;
-    let status = status.map_err(|error| error.to_string())?;
-    if status.success() { Ok(()) } else { Err(status.to_string()) }
+    let errors = String::from_utf8_lossy(&errors);
+    let last_line = errors.lines().rfind(|line| !line.trim().is_empty());
+    let text = last_line.map_or_else(|| status.to_string(), |line| format!("{status}: {}", clean(line.trim())));
+    match status.code() {
+        Some(0) => Ok(String::from_utf8_lossy(&out).into_owned()),
+        Some(126 | 127) => Err(HookError::CannotRun(text)),
+        code => Err(HookError::Failed { code, text }),
+    }
+}
+
+/// Returns true if a program with this name or path can be started.
+pub(crate) fn is_executable(program: &str) -> bool {
+    let is_runnable = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
+    if program.contains('/') {
+        return is_runnable(Path::new(program));
+    }
+    let folders = std::env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
+    std::env::split_paths(&folders).any(|folder| is_runnable(&folder.join(program)))
+}
+
+/// Reads a pipe until it closes, and keeps its last bytes.
+async fn read_end(pipe: Option<impl AsyncRead + Unpin>, kept: &mut Vec<u8>) {
+    let Some(mut pipe) = pipe else { return };
+    let mut chunk = vec![0; 16 * MAX_OUTPUT_BYTES];
+    while let Ok(length @ 1..) = pipe.read(&mut chunk).await {
+        kept.extend_from_slice(&chunk[..length]);
+        kept.drain(..kept.len().saturating_sub(MAX_OUTPUT_BYTES));
+    }
 }
 
 /// The process group of a running program. Dropping this kills the program and its children.
@@ -46,13 +142,27 @@ mod tests {
 
     use super::*;
 
+    async fn shell(script: &str) -> Result<String, HookError> {
+        let words = ["/bin/sh", "-c", script].map(str::to_owned).to_vec();
+        run(HookCall { words, variables: Vec::new(), limit: Duration::from_secs(60), has_output: true }).await
+    }
+
+    #[tokio::test]
+    async fn output_is_limited_and_a_background_process_does_not_delay_the_result() {
+        assert_eq!(shell("echo 7; sleep 3 &").await.unwrap(), "7\n");
+        assert_eq!(shell("yes | head -c 5000000").await.unwrap().len(), MAX_OUTPUT_BYTES);
+        let failed = HookError::Failed { code: Some(3), text: "exit status: 3: no route".to_owned() };
+        assert_eq!(shell("echo first >&2; echo no route >&2; exit 3").await, Err(failed));
+        assert!(matches!(shell("no-such-program").await, Err(HookError::CannotRun(_))));
+    }
+
     #[tokio::test]
     async fn a_command_that_hangs_is_killed_with_its_children() {
         let folder = tempfile::tempdir().unwrap();
         let pipe = folder.path().join("pipe");
         assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
         let script = format!("exec >{}; echo running; (sleep 5; echo too late) & wait", pipe.display());
-        let words = ["/bin/sh", "-c", &script].map(str::to_owned);
+
         let started = tokio::task::spawn_blocking(move || {
             let mut output = BufReader::new(File::open(pipe).unwrap());
             output.read_line(&mut String::new()).unwrap();
@@ -60,7 +170,7 @@ mod tests {
         });
         // Like after a timeout, the command is dropped.
         let output = tokio::select! {
-            result = run(&words, [], Duration::from_secs(60)) => panic!("{result:?}"),
+            result = shell(&script) => panic!("{result:?}"),
             output = started => output,
         };
         assert_eq!(read_to_string(output.unwrap()).unwrap(), "");

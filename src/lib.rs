@@ -16,7 +16,8 @@ pub mod config;
 pub mod doctor;
 pub mod findings;
 pub mod glossary;
-mod hook;
+#[doc(hidden)]
+pub mod hook;
 mod input;
 pub mod journal;
 mod keymap;
@@ -31,6 +32,7 @@ pub mod scaling;
 mod service;
 pub mod setup;
 pub mod simulator;
+mod sources;
 pub mod ssh;
 mod suggest;
 mod text;

@@ -1,5 +1,5 @@
 //! All integration tests, in one binary: each further one would link the whole crate again. Folders mirror `src`. `account`,
-//! `kill`, `released` and `torture` test the whole program.
+//! `jobs`, `kill`, `released` and `torture` test the whole program.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
@@ -11,6 +11,7 @@ mod commands;
 mod config;
 mod docs;
 mod doctor;
+mod jobs;
 mod journal;
 mod kill;
 mod logs;

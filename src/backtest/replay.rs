@@ -65,6 +65,8 @@ pub fn replayable(policy: &Policy) -> Option<Policy> {
         scale_up: if has_targets { Thresholds::new() } else { known(&policy.scale_up) },
         scale_down: if has_targets { Thresholds::new() } else { known(&policy.scale_down) },
         targets: known(&policy.targets),
+        own_metrics: [].into(),
+        fast_path: false,
         mode: if policy.mode == ScalingMode::Advise { ScalingMode::Auto } else { policy.mode },
         forecast: if policy.forecast == ForecastMode::Advise { ForecastMode::Off } else { policy.forecast },
         // The configured cluster may be a simulation with a faster clock.
@@ -148,7 +150,8 @@ struct Replay<'a> {
 impl<'a> Replay<'a> {
     fn new(traffic: &Traffic, droplets: Droplets, spec: &ClusterSpec, policy: &'a Policy) -> Self {
         // All droplets are alike.
-        let spec = ClusterSpec { clone: CloneSpec::default(), ..spec.clone() };
+        // The model has a load balancer, whatever the cluster has.
+        let spec = ClusterSpec { clone: CloneSpec::default(), load_balancer: "model".to_owned(), ..spec.clone() };
         let start = traffic.start.checked_sub(duration(WARM_UP_TICKS)).unwrap_or(traffic.start);
         let first = traffic.rates.iter().flatten().next().copied().unwrap_or_default();
         let count = busy_droplets(first, droplets).clamp(policy.min, policy.max.max(policy.min));

@@ -55,6 +55,12 @@ pub struct ServerClock {
     offset_ms: Arc<AtomicI64>,
 }
 
+impl Clock for ServerClock {
+    fn now(&self) -> Timestamp {
+        self.now()
+    }
+}
+
 impl ServerClock {
     /// Returns a clock that equals `local` until the first response.
     #[must_use]

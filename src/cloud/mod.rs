@@ -9,6 +9,7 @@ mod request;
 mod types;
 
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 pub use clock::{Clock, ServerClock, SystemClock, WrongClock};
@@ -26,6 +27,7 @@ use crate::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId,
     LoadBalancerSeries, Pool, PoolEvent, Size,
 };
+use crate::hook::{Hooks, Processes};
 
 /// The environment variables that may contain the API token, in order of precedence. Other programs must not get them.
 pub const TOKEN_VARIABLES: [&str; 3] = ["DIGITALOCEAN_ACCESS_TOKEN", "DIGITALOCEAN_TOKEN", "API_TOKEN"];
@@ -181,6 +183,12 @@ pub trait Cloud: Send + Sync + 'static {
         series: LoadBalancerSeries,
         window: Window,
     ) -> impl Future<Output = Result<Vec<LabelledSeries>>> + Send;
+
+    /// Returns what runs the user's programs for the droplets of this account.
+    #[doc(hidden)]
+    fn hooks(&self) -> Arc<dyn Hooks> {
+        Arc::new(Processes)
+    }
 
     /// Returns the server's clock.
     fn clock(&self) -> &ServerClock;

@@ -194,6 +194,16 @@ pub struct Usage {
 }
 
 impl Usage {
+    /// Returns true if a request for metrics would have to wait. They leave a part of each minute to operations.
+    pub(crate) fn is_minute_full_for_metrics(&self, requests: f64) -> bool {
+        f64::from(self.minute_left) - requests < f64::from(Self::minute_reserve(self.minute_limit))
+    }
+
+    /// The requests of a minute that metrics may not use.
+    pub(crate) fn minute_reserve(minute_limit: u32) -> u32 {
+        minute_limit / 5
+    }
+
     /// Returns true if less than a tenth of the hour's requests is left.
     #[must_use]
     pub fn is_scarce(&self) -> bool {

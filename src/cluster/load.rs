@@ -64,3 +64,27 @@ impl Estimate {
         Some(Self { value, margin: (variance / count * unread).sqrt() * (quantile + correction) })
     }
 }
+
+/// The CPU usage of the serving droplets in the last two periods of the fast path.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct LiveLoad {
+    /// The droplets with enough samples in both periods.
+    pub measured: Vec<LiveCpu>,
+    /// How many droplets are read. In a large cluster, these are not all.
+    pub sampled: usize,
+    /// Whether a droplet has started to serve, and is not measured yet.
+    pub awaits_new: bool,
+    /// How many droplets cannot be read.
+    pub failing: usize,
+    /// The reason for one of them.
+    pub error: Option<String>,
+}
+
+/// The CPU usage of one droplet.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct LiveCpu {
+    /// Its mean in each period, the latest last.
+    pub percent: [f64; 2],
+    /// Whether it has started to serve recently.
+    pub is_new: bool,
+}

@@ -1,7 +1,9 @@
 //! The catalogue of metrics: name, unit, direction, source, and how removing a droplet affects it. Configuration, policy,
 //! screen and JSON output all read it, so a new metric is one entry here.
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
+
+use super::{OwnKind, OwnMetric};
 
 /// A series of a droplet in the API's monitoring endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -46,7 +48,7 @@ pub enum LoadBalancerSeries {
 }
 
 /// A metric that can be displayed and can have thresholds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Metric {
     /// The 1-minute load average per processor.
@@ -67,6 +69,15 @@ pub enum Metric {
     Errors,
     /// The usage of the fullest file system, in percent.
     Disk,
+    /// A metric that the user has defined.
+    #[serde(skip)]
+    Own(&'static OwnMetric),
+}
+
+impl Serialize for Metric {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.key())
+    }
 }
 
 /// The place where a metric is measured.
@@ -76,6 +87,8 @@ pub enum Scope {
     Droplet,
     /// On the load balancer.
     LoadBalancer,
+    /// Outside of DigitalOcean, with one value for the cluster.
+    Own,
 }
 
 /// The direction in which a metric grows when the cluster is busy.
@@ -124,10 +137,12 @@ pub enum Source {
     Droplet(&'static [DropletSeries]),
     /// Series of the load balancer.
     LoadBalancer(&'static [LoadBalancerSeries]),
+    /// None of the API.
+    Own,
 }
 
 impl Metric {
-    /// All metrics, in display order.
+    /// All metrics of DigitalOcean, in display order.
     pub const ALL: [Self; 9] = [
         Self::Load,
         Self::Cpu,
@@ -156,6 +171,7 @@ impl Metric {
             Self::ResponseTime => "response_time",
             Self::Errors => "errors",
             Self::Disk => "disk",
+            Self::Own(own) => &own.name,
         }
     }
 
@@ -165,7 +181,7 @@ impl Metric {
         Self::ALL.into_iter().find(|metric| metric.key() == key)
     }
 
-    /// Its title, at most 13 columns wide.
+    /// Its title, at most 13 columns wide unless it is a user's metric.
     #[must_use]
     pub fn title(self) -> &'static str {
         match self {
@@ -178,6 +194,7 @@ impl Metric {
             Self::ResponseTime => "Response p95",
             Self::Errors => "Server errors",
             Self::Disk => "Disk used",
+            Self::Own(own) => &own.title,
         }
     }
 
@@ -194,6 +211,7 @@ impl Metric {
             Self::ResponseTime => "P95",
             Self::Errors => "5XX",
             Self::Disk => "DISK",
+            Self::Own(_) => "OWN",
         }
     }
 
@@ -210,6 +228,11 @@ impl Metric {
             Self::ResponseTime => "time in which droplets answer 95% of the requests",
             Self::Errors => "responses with a status of 5xx",
             Self::Disk => "space in use on the fullest file system",
+            Self::Own(own) => match own.kind {
+                OwnKind::Total => "your own total, per serving droplet",
+                OwnKind::Average => "your own mean over the droplets",
+                OwnKind::Latency => "your own latency",
+            },
         }
     }
 
@@ -217,7 +240,7 @@ impl Metric {
     #[must_use]
     pub fn unit(self) -> Unit {
         match self {
-            Self::Load => Unit::Plain,
+            Self::Load | Self::Own(_) => Unit::Plain,
             Self::Cpu | Self::Memory | Self::Errors | Self::Disk => Unit::Percent,
             Self::FreeMemory => Unit::Megabytes,
             Self::OutboundBandwidth => Unit::MegabitsPerSecond,
@@ -238,6 +261,7 @@ impl Metric {
         match self.source() {
             Source::Droplet(_) => Scope::Droplet,
             Source::LoadBalancer(_) => Scope::LoadBalancer,
+            Source::Own => Scope::Own,
         }
     }
 
@@ -255,6 +279,7 @@ impl Metric {
             Self::ResponseTime => Source::LoadBalancer(&[LoadBalancerSeries::ResponseTimeP95]),
             Self::Errors => Source::LoadBalancer(&[LoadBalancerSeries::Responses]),
             Self::Disk => Source::Droplet(&[DropletSeries::FilesystemFree, DropletSeries::FilesystemSize]),
+            Self::Own(_) => Source::Own,
         }
     }
 
@@ -264,6 +289,7 @@ impl Metric {
         match self {
             Self::FreeMemory => Projection::Remaining,
             Self::ResponseTime | Self::Errors | Self::Disk => Projection::None,
+            Self::Own(own) if own.kind == OwnKind::Latency => Projection::None,
             _ => Projection::Shared,
         }
     }
@@ -277,6 +303,7 @@ impl Metric {
             Self::FreeMemory => (0.01, 50_000.0),
             Self::OutboundBandwidth | Self::Requests => (0.01, 100_000.0),
             Self::ResponseTime => (0.01, 600_000.0),
+            Self::Own(_) => (0.01, 1e12),
         }
     }
 
@@ -301,7 +328,11 @@ impl Metric {
     /// A value with its unit, at most 10 columns: `0.42`, `37%`, `812 MB`, `2.4 Mbps`.
     #[must_use]
     pub fn format(self, value: f64) -> String {
-        if self == Self::Errors && value < 9.95 { format!("{value:.1}%") } else { self.unit().format(value) }
+        match self {
+            Self::Errors if value < 9.95 => format!("{value:.1}%"),
+            Self::Own(_) => self.format_number(value),
+            _ => self.unit().format(value),
+        }
     }
 
     /// Formats a mean with its margin of error, if it has one: `41% ± 2%`.
@@ -314,7 +345,15 @@ impl Metric {
     /// Formats a value without its unit.
     #[must_use]
     pub fn format_number(self, value: f64) -> String {
-        self.unit().format_number(value)
+        match self {
+            // The user's numbers can have any size.
+            Self::Own(_) if value.abs() >= 1e9 => format!("{value:.2e}"),
+            Self::Own(_) if value.abs() >= 1.0 || value == 0.0 => {
+                let number = Unit::PerSecond.format_number(value);
+                number.strip_suffix(".0").unwrap_or(&number).to_owned()
+            }
+            _ => self.unit().format_number(value),
+        }
     }
 
     /// Formats a value with more decimals than usual, to tell it from a threshold close to it.

@@ -6,9 +6,12 @@ mod backoff;
 mod bill;
 mod cost;
 mod droplet;
+mod finishing;
 mod firewall;
+
 mod format;
 mod group;
+mod intake;
 pub mod legacy;
 mod limits;
 mod load;
@@ -18,6 +21,7 @@ mod metric;
 mod name;
 mod observation;
 mod outliers;
+mod own_metric;
 mod pool;
 mod presence;
 mod problem;
@@ -36,18 +40,21 @@ pub use backoff::{Backoff, FailureClass};
 pub use bill::{Bill, BillPart, INVOICE_INTERVAL, InvoiceItem};
 pub use cost::{Cost, Price};
 pub use droplet::{Address, Droplet, DropletId, DropletStatus, IDLE_FREE_MEMORY, Image, Role, Size};
+pub use finishing::StuckDrain;
 pub use firewall::Firewall;
 pub use format::{dollars, format_duration, format_time_left, plural, seconds_left, short_list};
 #[doc(hidden)]
 pub use group::{Group, GroupId, Manager, Resources};
+pub use intake::Intake;
 pub use limits::TemporaryLimits;
-pub use load::{Estimate, LoadSample};
+pub use load::{Estimate, LiveCpu, LiveLoad, LoadSample};
 pub use load_balancer::{Health, HealthCheck, LoadBalancer, LoadBalancerId, MAX_MEMBERS_BY_ID, Membership};
 pub use lost::LostTags;
 pub use metric::{Busy, DropletSeries, LoadBalancerSeries, Metric, Projection, Scope, Source, Unit};
 pub use name::{PrefixError, check_prefix, clone_number, free_clone_names};
 pub use observation::{MAX_NEW_DROPLETS, MassFailure, Member, Observation};
 pub use outliers::{Oddity, Outliers, Symptom};
+pub use own_metric::{MetricOrigin, OwnKind, OwnMetric};
 pub use pool::{Pool, PoolEvent};
 pub use presence::Presence;
 pub use problem::Problem;
@@ -67,6 +74,6 @@ pub use tag::{
     DETACHED_TAG, Lock, Marker, Nonce, OperationTag, PROTECT_TAG, Pause, is_reserved_tag, is_unknown_tag,
     ownership_tag, owning_cluster, power_on_tag,
 };
-pub(crate) use tag::{MAX_TAG_LENGTH, ROLLING_TAG, SERVING};
+pub(crate) use tag::{DRAIN_FAILED_TAG, MAX_TAG_LENGTH, ROLLING_TAG, SERVING};
 pub use time::{Reading, elapsed};
 pub use verdict::{ReleaseFailure, Unchecked, Verdict};

@@ -26,7 +26,7 @@ pub struct Member {
     pub droplet: Droplet,
     /// Its role.
     pub role: Role,
-    /// True if it carries the cluster's tag and the load balancer sends it requests.
+    /// True if it carries the cluster's tag and the load balancer, if there is one, sends it requests.
     pub attached: bool,
     /// The result of the load balancer's health check.
     pub health: Health,
@@ -78,7 +78,7 @@ impl Member {
     /// Returns true while an operation removes it.
     #[must_use]
     pub fn is_draining(&self) -> bool {
-        self.role == Role::Clone && self.droplet.draining().is_some()
+        self.role == Role::Clone && (self.droplet.draining().is_some() || self.droplet.finishing().is_some())
     }
 
     /// Returns true while an operation adds or removes it. An interrupted operation leaves it like this.
@@ -192,12 +192,14 @@ pub struct Observation {
     pub lost: LostTags,
     /// How the new droplets of a release do, once some of them serve.
     pub trial: Option<Trial>,
-    /// The metrics of the load balancer.
+    /// The metrics of the load balancer, and the user's own.
     pub cluster_readings: BTreeMap<Metric, Reading>,
     /// The last responses of the load balancer, if they were read.
     pub responses: Option<Vec<super::Responses>>,
     /// The load of the recent past, oldest first: an hour and a half as far as it is known.
     pub history: Vec<LoadSample>,
+    /// What the fast path has measured, if it runs.
+    pub live: Option<super::LiveLoad>,
     /// The requests per second at the load balancer in the last two weeks, if the forecast needs them.
     pub requests: Arc<Series>,
     /// How long DigitalOcean took to create the newest clone, if it was read.
@@ -221,12 +223,12 @@ impl Observation {
     pub const DROPLETS_PER_REQUEST: usize = 200;
 
     /// Returns the interval between refreshes. The list of a large cluster takes several requests, so that it is refreshed
-    /// less often than `usual`: as if each request took seven seconds. A thousand droplets are still read every minute.
+    /// less often than `usual`: as if each request took seven seconds, but at least every 45 seconds.
     #[must_use]
     pub fn refresh_interval(&self, usual: Duration) -> Duration {
         // One request each for the number of clones and for the load balancer.
         let requests = self.members.len().div_ceil(Self::DROPLETS_PER_REQUEST) as u64 + 2;
-        if requests > 3 { usual.max(Duration::from_secs(requests * 7)) } else { usual }
+        if requests > 3 { usual.max(Duration::from_secs((requests * 7).min(45))) } else { usual }
     }
 
     /// An observation without any droplet.
@@ -256,6 +258,7 @@ impl Observation {
             cluster_readings: BTreeMap::new(),
             responses: None,
             history: Vec::new(),
+            live: None,
             requests: Arc::default(),
             creation_time: None,
             clone_sizes: Vec::new(),
@@ -300,6 +303,9 @@ impl Observation {
 
     /// Returns the load balancer, or why there is none.
     pub fn require_load_balancer(&self, spec: &ClusterSpec) -> Result<&LoadBalancer, Problem> {
+        if !spec.has_load_balancer() && self.load_balancer.is_none() {
+            return Err(Problem::WithoutLoadBalancer);
+        }
         let missing = Problem::NoLoadBalancer { name: spec.load_balancer.clone(), closest: None };
         let is_same = |p: &Problem| matches!(p, Problem::NoLoadBalancer { .. } | Problem::SeveralLoadBalancers { .. });
         self.load_balancer.as_ref().ok_or_else(|| self.reported_problem(is_same).unwrap_or(missing))
@@ -352,9 +358,10 @@ impl Observation {
     }
 
     /// The clones that an operation is adding or removing, or that an interrupted one left behind. Without those that are still
-    /// being created: the rest of their addition has to wait.
+    /// being created or finishing their jobs: the rest has to wait.
     pub fn unfinished(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().filter(|m| m.is_rolling() || (m.is_unfinished() && !m.is_being_created(self.at)))
+        let must_wait = |m: &Member| m.is_being_created(self.at) || m.is_finishing();
+        self.members.iter().filter(move |m| m.is_rolling() || (m.is_unfinished() && !must_wait(m)))
     }
 
     /// Returns how many droplets fail the health check if it is more than half. Then the check itself may be wrong, and

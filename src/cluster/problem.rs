@@ -29,6 +29,8 @@ pub enum Problem {
         /// An existing load balancer with a similar name.
         closest: Option<String>,
     },
+    /// A command needs a load balancer, and the cluster is configured without one.
+    WithoutLoadBalancer,
     /// Several load balancers have the configured name.
     SeveralLoadBalancers {
         /// The name.
@@ -73,6 +75,18 @@ pub enum Problem {
         /// The metrics.
         metrics: Vec<Metric>,
     },
+    /// One of the user's metrics has no value, or its source has warned about it.
+    OwnMetric {
+        /// Its name.
+        name: String,
+        /// The reason.
+        error: String,
+    },
+    /// `clone.check` cannot be started.
+    CheckCannotRun {
+        /// The error.
+        error: String,
+    },
     /// A later version of dropscale may be managing the cluster.
     UnknownTag {
         /// The tag that this version cannot read.
@@ -100,6 +114,7 @@ impl Problem {
             Self::UnusedTag { tag } => format!("no droplet has the tag {tag:?}"),
             Self::NoBaseDroplet { name, tag } => format!("there is no base droplet {name:?} with the tag {tag:?}"),
             Self::NoLoadBalancer { name, .. } => format!("there is no load balancer {name:?}"),
+            Self::WithoutLoadBalancer => "this needs a load balancer, and the cluster has none".to_owned(),
             Self::SeveralLoadBalancers { name, count } => format!("{count} load balancers are named {name:?}"),
             Self::NoSnapshot { name, .. } => format!("there is no snapshot {name:?}"),
             Self::SnapshotDeleted { id, .. } => format!("the snapshot of the last release was deleted (ID {id})"),
@@ -112,6 +127,8 @@ impl Problem {
             Self::UnknownTag { tag } => {
                 format!("the tag {tag:?} is unknown, so a newer version of dropscale may be managing the cluster")
             }
+            Self::OwnMetric { name, error } => format!("cannot rely on the metric {name} ({error})"),
+            Self::CheckCannotRun { error } => format!("cannot run `clone.check` ({error})"),
             Self::SnapshotsUnread { error } => format!("cannot read the snapshots: {error}"),
             Self::MetricsUnread { sources, error } => {
                 format!("cannot read metrics of {}: {error}", short_list(sources, String::clone))
@@ -130,9 +147,10 @@ impl Problem {
             Self::SnapshotDeleted { .. } => "New droplets run the version before it.",
             Self::NotReleased { .. } => "It is not used until you release it.",
             Self::SeveralSnapshots { .. } => "New droplets are created from the newest one.",
-            Self::NoHttpMetrics { .. } => "Missing data prevents scaling down.",
+            Self::NoHttpMetrics { .. } | Self::OwnMetric { .. } => "Missing data prevents scaling down.",
             Self::UnknownTag { .. } => "This version changes nothing.",
-            Self::SnapshotsUnread { .. } | Self::MetricsUnread { .. } => "",
+            Self::WithoutLoadBalancer | Self::SnapshotsUnread { .. } | Self::MetricsUnread { .. } => "",
+            Self::CheckCannotRun { .. } => "The health of the droplets is unknown, so none is replaced.",
         }
     }
 
@@ -168,7 +186,9 @@ impl Problem {
             Self::UnknownTag { tag } => {
                 format!("upgrade this one, or run `doctl compute tag delete {tag}` if nothing uses the tag")
             }
-            Self::SnapshotsUnread { .. } | Self::MetricsUnread { .. } => String::new(),
+            Self::WithoutLoadBalancer | Self::SnapshotsUnread { .. } | Self::MetricsUnread { .. } => String::new(),
+            Self::OwnMetric { name, .. } => format!("check its source and `metrics.{name}` in the configuration"),
+            Self::CheckCannotRun { .. } => "correct it in the configuration".to_owned(),
         }
     }
 

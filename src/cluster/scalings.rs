@@ -46,11 +46,12 @@ pub enum RecordedReason {
 }
 
 /// The words that this version writes, and what they mean.
-const WORDS: [(&str, &str); 8] = [
+const WORDS: [(&str, &str); 9] = [
     ("manual", "requested by hand"),
     ("release", "a new version was released"),
     ("calm", "all metrics are beyond their scale-down thresholds"),
     ("forecast", "usually needed at this time"),
+    ("surge", "a sudden rise of the CPU usage"),
     ("minimum", "below the minimum"),
     ("maximum", "above the maximum"),
     ("unhealthy", "a clone failed its health check"),
@@ -101,7 +102,13 @@ impl fmt::Display for RecordedReason {
             }
             Self::Word(word) => match WORDS.iter().find(|(known, _)| known == word) {
                 Some((_, text)) => f.write_str(text),
-                None => f.write_str(&word.replace('-', " ")),
+                None => match word.split('-').collect::<Vec<_>>()[..] {
+                    // A user's metric, which another configuration may not have.
+                    [name, value, target] if target.starts_with(|c: char| c.is_ascii_digit()) => {
+                        write!(f, "{name} {}, target {}", value.replace('_', "."), target.replace('_', "."))
+                    }
+                    _ => f.write_str(&word.replace('-', " ")),
+                },
             },
         }
     }

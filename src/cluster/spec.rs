@@ -17,7 +17,7 @@ pub struct ClusterSpec {
     pub snapshot: String,
     /// The start of clone names. Valid according to [`super::check_prefix`].
     pub clone_prefix: String,
-    /// The load balancer's name or id.
+    /// The load balancer's name or id. Empty if the cluster has none.
     pub load_balancer: String,
     /// The differences between clones and the base droplet.
     pub clone: CloneSpec,
@@ -61,6 +61,16 @@ impl ClusterSpec {
             timing,
             logs: LogSource::default(),
         }
+    }
+
+    /// Returns false if the droplets fetch their own work, such as jobs from a queue.
+    pub(crate) fn has_load_balancer(&self) -> bool {
+        !self.load_balancer.is_empty()
+    }
+
+    /// Returns true if a removal may interrupt jobs, because nothing tells when a clone is idle.
+    pub(crate) fn lacks_drain(&self) -> bool {
+        !self.has_load_balancer() && self.clone.drain.is_empty()
     }
 
     /// The tag of the clones that dropscale created for this cluster.
@@ -121,6 +131,10 @@ pub struct CloneSpec {
     pub extra_tags: Vec<String>,
     /// A program and its arguments, which must succeed before the clone gets requests. Empty if there is none.
     pub check: Vec<String>,
+    /// Without a load balancer: a program that stops the clone from taking jobs, and succeeds once it is idle. Empty if there is none.
+    pub drain: Vec<String>,
+    /// After this time, a clone that is still not idle is reported.
+    pub drain_timeout: Duration,
 }
 
 impl Default for CloneSpec {
@@ -138,6 +152,8 @@ impl Default for CloneSpec {
             monitoring: true,
             extra_tags: Vec::new(),
             check: Vec::new(),
+            drain: Vec::new(),
+            drain_timeout: Duration::from_secs(6 * 3600),
         }
     }
 }

@@ -2,24 +2,7 @@
 //! any machine can finish it after a crash. Tags may contain letters, digits, `_`, `-` and `:`, at most 255 characters.
 //! A prefix may contain `-`, but no `:`, and only digits follow the last `-` of a marker. So a tag belongs to one prefix only.
 //!
-//! | tag | on | means |
-//! |---|---|---|
-//! | `dropscale:clone:<cluster tag>:<prefix>` | clone | created by dropscale for this cluster, or adopted: ours to change |
-//! | `dropscale:pending:<unix>:<nonce>` | clone | being added |
-//! | `dropscale:adding:<unix>:<nonce>` | clone | being added, and left to DigitalOcean until it is created |
-//! | `dropscale:draining:<unix>:<nonce>` | clone | being removed |
-//! | `dropscale:protect` | any | never removed |
-//! | `dropscale-detached` | clone | a person took it out of the load balancer; ends its protection when it is put back |
-//! | `dropscale-serving:<cluster tag>` | base, clone | the load balancer that `init` created sends it requests |
-//! | `dropscale-rolling` | base, clone | `run --rolling` took it out of the load balancer |
-//! | `scaling-<prefix>-<unix>` | base | `scale.go`'s marker: the cluster was scaled at that second |
-//! | `dropscale:claim:<prefix>:<unix>:<nonce><host>` | base | the lock: a controller on this machine operates on the cluster |
-//! | `dropscale:backoff:<prefix>:<until>:<failures>:<class>` | base | operations failed; automatic ones wait |
-//! | `dropscale:pause:<prefix>:<until>` | base | autoscaling is paused on every machine |
-//! | `dropscale:power-on:<droplet>` | base | `init` powered it off for a snapshot, and must power it on again |
-//!
-//! [`super::release`] has the tags of releases, [`super::presence`] those of the machines that scale, [`super::limits`] those of
-//! limits, and [`super::log`] those of the log.
+//! `docs/tags.md` lists them all.
 //!
 //! Versions can manage a cluster together as long as they understand each other's tags. A version changes nothing while it sees a
 //! `dropscale:` tag that it cannot read. So a later version that locks or operates differently must use new forms of tags,
@@ -49,6 +32,9 @@ pub(crate) const SERVING: &str = "dropscale-serving:";
 /// A droplet with this tag is outside the load balancer for a command, and has to be put back.
 pub(crate) const ROLLING_TAG: &str = "dropscale-rolling";
 
+/// The drain command of this clone failed when it last ran.
+pub(crate) const DRAIN_FAILED_TAG: &str = "dropscale-drain-failed";
+
 /// A droplet with this tag is never removed.
 pub const PROTECT_TAG: &str = "dropscale:protect";
 
@@ -59,7 +45,8 @@ pub const DETACHED_TAG: &str = "dropscale-detached";
 #[must_use]
 pub fn is_reserved_tag(tag: &str) -> bool {
     let starts = ["dropscale:", "dropscale-release:", RECORD, REPLACES, SERVING, SEEN, LOG, "scaling-"];
-    starts.iter().any(|start| tag.starts_with(start)) || [DETACHED_TAG, RETIRED_TAG, ROLLING_TAG].contains(&tag)
+    starts.iter().any(|start| tag.starts_with(start))
+        || [DETACHED_TAG, DRAIN_FAILED_TAG, RETIRED_TAG, ROLLING_TAG].contains(&tag)
 }
 
 /// The tag of the clones that dropscale created for a cluster. It is set in the create request and never removed.
@@ -99,6 +86,7 @@ pub fn is_unknown_tag(tag: &str) -> bool {
         || tag.starts_with(LEAVING)
         || OperationTag::parse_pending(tag).is_some()
         || OperationTag::parse_draining(tag).is_some()
+        || OperationTag::parse_finishing(tag).is_some()
         || Lock::parse(prefix, tag).is_some()
         || Backoff::parse(prefix, tag).is_some()
         || Pause::parse(prefix, tag).is_some()
@@ -320,10 +308,20 @@ impl OperationTag {
         Self::parse(tag.strip_prefix("dropscale:draining:")?)
     }
 
+    /// Parses the tag of a clone that finishes its jobs before it is removed.
+    pub(crate) fn parse_finishing(tag: &str) -> Option<Self> {
+        Self::parse(tag.strip_prefix("dropscale:finishing:")?)
+    }
+
+    /// The tag of a clone that finishes its jobs. Earlier versions would remove one with a draining tag at once.
+    pub(crate) fn finishing(&self) -> String {
+        format!("dropscale:finishing:{}:{}", self.at.as_second(), self.nonce)
+    }
+
     /// Returns true for the tag of a clone that is being added or removed.
     #[must_use]
     pub fn is_unfinished(tag: &str) -> bool {
-        Self::parse_pending(tag).is_some() || Self::parse_draining(tag).is_some()
+        Self::parse_pending(tag).or_else(|| Self::parse_draining(tag)).or_else(|| Self::parse_finishing(tag)).is_some()
     }
 
     /// Parses `<unix>:<nonce>`. It is marked cold because each frame checks every tag, and few have the right prefix.
@@ -340,7 +338,7 @@ impl OperationTag {
     }
 
     /// The tag of a clone whose creation takes longer than an operation waits. Version `2f7c62e` would remove such a clone unless it
-    /// is protected, and the second one does nothing while it sees this tag.
+    /// is protected, and `b6bcf51` does nothing while it sees this tag.
     #[must_use]
     pub fn adding(&self) -> String {
         format!("dropscale:adding:{}:{}", self.at.as_second(), self.nonce)

@@ -29,6 +29,8 @@ pub enum Verdict {
 pub enum Unchecked {
     #[error("the load balancer does not see HTTP responses")]
     NoHttp,
+    #[error("the cluster has no load balancer")]
+    NoLoadBalancer,
     #[error("the load balancer reports too few requests")]
     FewRequests,
     #[error("`release.error_rise` is off")]
@@ -99,6 +101,7 @@ impl Verdict {
                 format!("works-{}-{}{before}", requests.round(), parts(since))
             }
             Self::NotChecked(Unchecked::NoHttp) => "tcp".to_owned(),
+            Self::NotChecked(Unchecked::NoLoadBalancer) => "jobs".to_owned(),
             Self::NotChecked(Unchecked::FewRequests) => "few".to_owned(),
             Self::NotChecked(Unchecked::Off) => "off".to_owned(),
             Self::Fails(ReleaseFailure::Strict) => "strict".to_owned(),
@@ -124,6 +127,7 @@ impl Verdict {
                 Self::Works { requests: number()?, since: number()? / 1e4, before: number().map(|parts| parts / 1e4) }
             }
             "tcp" => Self::NotChecked(Unchecked::NoHttp),
+            "jobs" => Self::NotChecked(Unchecked::NoLoadBalancer),
             "few" => Self::NotChecked(Unchecked::FewRequests),
             "off" => Self::NotChecked(Unchecked::Off),
             "strict" => Self::Fails(ReleaseFailure::Strict),

@@ -36,7 +36,7 @@ pub async fn run(subject: Subject<'_>, console: Console) -> Result<Exit, Failure
             (format!("load balancer, {}", plural(nodes, "node")), bill.load_balancer),
         ]
         .into_iter()
-        .take(if is_watched && observation.load_balancer.is_none() { 2 } else { 3 })
+        .take(if !subject.spec().has_load_balancer() && observation.load_balancer.is_none() { 2 } else { 3 })
         {
             let amounts = part.map(|part| format!("${:.2} so far, ${:.2} in the end", part.so_far, part.forecast));
             let _ = writeln!(text, "    {name:<24} {}", amounts.as_deref().unwrap_or("unknown"));

@@ -13,13 +13,14 @@ use crate::cluster::plural;
 use crate::config::Origin;
 use crate::doctor::{Diagnosis, Facts, MissingScopes, Program, Topic, diagnose};
 use crate::findings::Level;
+use crate::hook::is_executable;
 use crate::policy::Refusal;
 use crate::program::console::{Console, Style, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::options::OutputFormat;
 use crate::program::session::Session;
 use crate::scaling::{Change, Operation, OperationState, expired_tags, has_unfinished};
-use crate::worker::Evaluation;
+use crate::worker::{DRAIN_PATIENCE, Evaluation};
 
 /// The arguments of `doctor`.
 #[derive(Debug, Clone, Default, Args)]
@@ -57,13 +58,18 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     };
     let found = check(session, &evaluation).await;
     let observation = &evaluation.observation;
-    let is_half_done = observation.members.iter().any(|member| member.is_unfinished() || member.is_rolling());
+    let is_half_done =
+        observation.members.iter().any(|it| (it.is_unfinished() && !it.is_finishing()) || it.is_rolling());
     if let Some(lock) = observation.lock().filter(|_| args.fix && is_half_done) {
         return Err(Refusal::in_flight(lock, observation.at).into());
     }
+    let is_finishing = observation.finishing().next().is_some();
     let has_lost_tags = !observation.lost.restorable.is_empty();
     let has_expired_tags = !expired_tags(observation, session.spec(), session.policy()).is_empty();
-    if !args.fix || session.dry_run || !(has_expired_tags || has_unfinished(observation) || has_lost_tags) {
+    if !args.fix
+        || session.dry_run
+        || !(has_expired_tags || has_unfinished(observation) || has_lost_tags || is_finishing)
+    {
         console.show(|| document(&found, None), || report(&found, session, console.style))?;
         return Ok(exit_code(&found));
     }
@@ -76,6 +82,10 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     confirm(args.yes, "Finish interrupted operations, and delete expired tags?", console)?;
     let mut operator = Operator::new(controller, session, console)?;
     let mut operation = operator.clean_up(&evaluation).await?;
+    operator.controller.start_drains(observation);
+    if is_finishing && operator.controller.wait_for_drains(DRAIN_PATIENCE).await {
+        operation = Some(operator.run(Operation::requested(Change::Recover)).await?);
+    }
     if operation.is_none() && has_lost_tags {
         operation = Some(operator.run(Operation::requested(Change::Replace)).await?);
     }
@@ -107,6 +117,7 @@ async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
     let program = Program {
         missing_scopes,
         ssh_keys,
+        missing_drain: cluster.spec.clone.drain.first().filter(|program| !is_executable(program)).cloned(),
         clock_offset: client.clock().offset(),
         usage: client.usage(),
         has_default_thresholds: !cluster.settings.iter().any(|setting| is_chosen(&setting.key, &setting.origin)),

@@ -15,6 +15,7 @@ mod history;
 mod info;
 mod init;
 mod interface;
+mod jobs;
 mod limits;
 mod line;
 mod logs;

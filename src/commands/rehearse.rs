@@ -87,7 +87,8 @@ pub async fn run(yes: bool, session: &Session, console: Console) -> Result<Exit,
 fn preview(evaluation: &Evaluation, session: &Session, style: Style) -> Result<Preview, Failure> {
     let (observation, spec) = (&evaluation.observation, session.spec());
     let mut plan = Change::Up(1).plan(observation, spec, &evaluation.policy, CONFIRMED)?;
-    plan.requests.extend(observation.load_balancer.iter().flat_map(|balancer| removal_requests("<clone>", balancer)));
+    plan.requests
+        .extend(observation.require_intake(spec).into_iter().flat_map(|intake| removal_requests("<clone>", intake)));
     let price = |price: Price| format!("That costs about ${:.2}, the price of an hour.", price.hourly.max(0.01));
     let price = observation.clone_price(spec).map_or_else(|| "Its price is unknown.".to_owned(), price);
     let preview = Preview::new(&plan, style);

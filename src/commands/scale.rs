@@ -242,8 +242,8 @@ pub struct Operator<'a> {
     pub signals: Signals,
     /// The first clone that was created, with its name.
     pub created: watch::Sender<Option<(DropletId, String)>>,
-    session: &'a Session,
-    console: Console,
+    pub(super) session: &'a Session,
+    pub(super) console: Console,
 }
 
 impl<'a> Operator<'a> {
@@ -276,6 +276,9 @@ impl<'a> Operator<'a> {
                 break;
             }
             append(&mut state, self.run(Operation::requested(Change::Recover)).await?);
+        }
+        if state.kind == OperationKind::DOWN && !self.session.spec().clone.drain.is_empty() {
+            Box::pin(self.wait_for_jobs(&mut state)).await?;
         }
         Ok(state)
     }
@@ -337,7 +340,7 @@ impl<'a> Operator<'a> {
 }
 
 /// Adds the phases and the result of a later operation that has continued this one.
-fn append(state: &mut OperationState, rest: OperationState) {
+pub(super) fn append(state: &mut OperationState, rest: OperationState) {
     for clone in &mut state.clones {
         if let Some(continued) = rest.clones.iter().find(|other| other.droplet == clone.droplet) {
             clone.phases.extend_from_slice(&continued.phases);

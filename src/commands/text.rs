@@ -345,6 +345,7 @@ pub fn info(config: &Config, token_origin: &str, observation: &Observation, styl
     let missing = || "not found".to_owned();
     let base = observation.base_member().map(|member| &member.droplet);
     let balancer = observation.load_balancer.as_ref();
+    let no_balancer = || if config.cluster().spec.has_load_balancer() { missing() } else { "none".to_owned() };
     let mut text = format!("{}\n", style.paint(Ink::Strong, &safe(&config.cluster().spec.name, style)));
     let lines = [
         ("droplets", format!("{} ({} serving)", observation.count(), observation.serving().count())),
@@ -355,7 +356,7 @@ pub fn info(config: &Config, token_origin: &str, observation: &Observation, styl
             "snapshot",
             observation.snapshot.as_ref().map_or_else(missing, |image| format!("{} ({})", image.name, image.id)),
         ),
-        ("load balancer", balancer.map_or_else(missing, |balancer| format!("{} ({})", balancer.name, balancer.id))),
+        ("load balancer", balancer.map_or_else(no_balancer, |balancer| format!("{} ({})", balancer.name, balancer.id))),
         ("cost", cost(observation.cost())),
     ];
     let next = next_limits(&config.cluster().policy, observation).map(|next| ("next limits", next));

@@ -13,10 +13,10 @@ use super::logs::log_source;
 use super::policy::{check_policy, read_policy};
 use super::release::read_release;
 use crate::cluster::{
-    CloneSpec, ClusterSpec, MAX_TAG_LENGTH, Timing, check_prefix, clone_number, format_duration, is_reserved_tag,
-    ownership_tag,
+    CloneSpec, ClusterSpec, MAX_TAG_LENGTH, Metric, Timing, check_prefix, clone_number, format_duration,
+    is_reserved_tag, ownership_tag,
 };
-use crate::policy::Policy;
+use crate::policy::{ForecastMode, Policy};
 
 /// The most bytes that DigitalOcean accepts as user data.
 const MAX_USER_DATA_BYTES: u64 = 64 * 1024;
@@ -74,8 +74,8 @@ pub fn read_cluster(name: &str, input: &mut Input<'_>, resolve: &dyn Fn(&str) ->
     );
     let load_balancer = input.read(
         &CLUSTER,
-        name_or_id("load_balancer").variable("LOAD_BALANCER").example("web-lb"),
-        "The load balancer in front of the cluster, by name or ID.",
+        load_balancer_name().variable("LOAD_BALANCER").example("web-lb"),
+        "The load balancer in front of the cluster, by name or ID. Write `false` for droplets that fetch their own jobs.",
     );
     let protect = input.read(
         &CLUSTER,
@@ -89,7 +89,7 @@ pub fn read_cluster(name: &str, input: &mut Input<'_>, resolve: &dyn Fn(&str) ->
         "The logs that `dropscale logs` and the terminal interface show. docs/ssh.md explains it.",
     );
     let logs = logs.unwrap_or_default();
-    let mut policy = read_policy(input);
+    let mut policy = read_policy(input, resolve);
     let clone = read_clone(input, resolve);
     policy.release = read_release(input);
     let mut timing = read_timing(input);
@@ -100,6 +100,7 @@ pub fn read_cluster(name: &str, input: &mut Input<'_>, resolve: &dyn Fn(&str) ->
     let spec =
         ClusterSpec { name, tag, base_droplet, snapshot, clone_prefix, load_balancer, clone, protect, timing, logs };
     check_spec(input, &spec);
+    check_intake(input, &spec, &policy);
     check_policy(input, &policy, &spec.timing, &spec.name);
     ClusterConfig { spec: Arc::new(spec), policy: Arc::new(policy), auto, settings: input.settings.clone() }
 }
@@ -113,6 +114,14 @@ pub const DAY: Duration = seconds(86_400);
 /// Returns true for letters, digits, `_`, `-` and `:`, the characters that DigitalOcean accepts in tags.
 pub fn is_tag(text: &str) -> bool {
     (1..=MAX_TAG_LENGTH).contains(&text.len()) && text.chars().all(|c| c.is_ascii_alphanumeric() || "_-:".contains(c))
+}
+
+/// The name of a load balancer, which is empty for `false`.
+fn load_balancer_name() -> Field<String> {
+    let name = name_or_id("load_balancer").parse;
+    Field::new("load_balancer", "a name or ID, or false", move |value| {
+        if value.as_bool() == Some(false) { Ok(String::new()) } else { name(value) }
+    })
 }
 
 fn names(name: &'static str, expects: &str) -> Field<Vec<String>> {
@@ -179,11 +188,7 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Clone
         list("extra_tags", "a list of tags", extra_tag).default(Vec::<Value>::new()).example(vec!["env:production"]),
         "Tags in addition to the cluster's tag.",
     );
-    let check = input.read(
-        &CLONE,
-        program("check").optional("none").example(vec!["/usr/local/bin/check-droplet"]),
-        "A program that checks each new droplet before it gets requests. docs/production.md explains it.",
-    );
+    let (check, drain, drain_timeout) = read_programs(input);
     let user_data = user_data_file.and_then(|path| {
         let path = resolve(&path);
         read_text(&path, MAX_USER_DATA_BYTES)
@@ -202,7 +207,49 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Clone
         user_data,
         monitoring,
         extra_tags,
-        check: check.unwrap_or_default(),
+        check,
+        drain,
+        drain_timeout,
+    }
+}
+
+/// Returns the programs that check and drain a clone, and the timeout of the latter.
+fn read_programs(input: &mut Input<'_>) -> (Vec<String>, Vec<String>, Duration) {
+    let check = input.read(
+        &CLONE,
+        program("check").optional("none").example(vec!["/usr/local/bin/check-droplet"]),
+        "A program that checks each new droplet before it gets requests. docs/production.md explains it. Without a load balancer, it is repeated as the health check.",
+    );
+    let drain = input.read(
+        &CLONE,
+        program("drain").optional("none").example(vec!["/usr/local/bin/drain-worker"]),
+        "Without a load balancer: a program that stops a droplet from taking jobs, and succeeds once it is idle. docs/workers.md explains it.",
+    );
+    let drain_timeout = input.read(
+        &CLONE,
+        duration("drain_timeout", seconds(1)..=DAY * 30).default(format_duration(CloneSpec::default().drain_timeout)),
+        "Report a droplet that is not idle after this time, and stop automatic removals. It is not removed while it is busy.",
+    );
+    (check.unwrap_or_default(), drain.unwrap_or_default(), drain_timeout)
+}
+
+/// Reports settings that need a load balancer in a cluster without one, and the other way round.
+fn check_intake(input: &mut Input<'_>, spec: &ClusterSpec, policy: &Policy) {
+    if spec.has_load_balancer() {
+        if !spec.clone.drain.is_empty() {
+            input.contradiction("clone.drain", "load_balancer", "clone.drain needs `load_balancer = false`");
+        }
+        return;
+    }
+    let metrics = policy.metrics().filter(|metric| matches!(metric, Metric::Requests | Metric::ResponseTime));
+    let keys = metrics
+        .flat_map(|metric| ["target", "scale_up", "scale_down"].map(|table| format!("{table}.{}", metric.key())));
+    let forecast = (policy.forecast != ForecastMode::Off).then(|| "forecast".to_owned());
+    let retire_base = policy.release.retires_base.then(|| "release.retire_base".to_owned());
+    for key in keys.chain(forecast).chain(retire_base) {
+        if !input.is_default(&key) {
+            input.contradiction(&key, "load_balancer", &format!("{key} needs a load balancer"));
+        }
     }
 }
 

@@ -19,6 +19,7 @@ mod global;
 mod input;
 mod load;
 mod logs;
+mod metrics;
 mod moment;
 mod new_cluster;
 mod notify;

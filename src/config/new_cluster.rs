@@ -15,6 +15,14 @@ const HEAD: &str = "\
 /// The target that suits most web applications: it leaves room for peaks until new droplets have booted.
 const RECOMMENDED_CPU_TARGET: i64 = 60;
 
+/// What a cluster without a load balancer usually needs.
+const JOB_EXAMPLES: [(&str, &str); 4] = [
+    (r#"clone.drain = "/usr/local/bin/drain-worker""#, "Stops a worker, and succeeds once it is idle."),
+    (r#"clone.check = "/usr/local/bin/check-worker""#, "Succeeds while a worker is healthy."),
+    (r#"metrics.backlog.command = "/usr/local/bin/count-jobs""#, "Prints the number of waiting and running jobs."),
+    ("metrics.backlog.per_droplet = 8", "How many of them need one droplet."),
+];
+
 /// A cluster to add to the configuration.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NewCluster {
@@ -28,7 +36,7 @@ pub struct NewCluster {
     pub snapshot: String,
     /// The prefix of clone names.
     pub clone_prefix: String,
-    /// The load balancer's name or id.
+    /// The load balancer's name or id. Empty if there is none.
     pub load_balancer: String,
     /// The id of the SSH key that new droplets get.
     pub ssh_key: Option<String>,
@@ -50,7 +58,10 @@ impl NewCluster {
             (text("base_droplet", &self.base_droplet), "It is never removed."),
             (text("snapshot", &self.snapshot), "New droplets are created from it. Take a new one after each release."),
             (text("clone_prefix", &self.clone_prefix), "The names of new droplets start with this."),
-            (text("load_balancer", &self.load_balancer), "It sends requests to healthy droplets."),
+            match self.load_balancer.as_str() {
+                "" => ("load_balancer = false".to_owned(), "The droplets fetch their own work."),
+                name => (text("load_balancer", name), "It sends requests to healthy droplets."),
+            },
             ("min = 1".to_owned(), "The minimum number of healthy droplets."),
             (format!("max = {}", self.max), "The maximum number of droplets. It limits the costs."),
         ];
@@ -64,7 +75,12 @@ impl NewCluster {
         if self.thresholds.is_none() {
             let target = format!("target.cpu = {RECOMMENDED_CPU_TARGET}");
             lines.push((target, "Add and remove droplets to keep the CPU at this percentage."));
-            lines.push((text("forecast", "full"), "Learn from the last two weeks what will be needed."));
+            if !self.load_balancer.is_empty() {
+                lines.push((text("forecast", "full"), "Learn from the last two weeks what will be needed."));
+            }
+        }
+        if self.load_balancer.is_empty() {
+            lines.extend(JOB_EXAMPLES.map(|(setting, comment)| (format!("# {setting}"), comment)));
         }
         let mut table = format!("[clusters.{}]\n", key(&self.name));
         let width = lines.iter().map(|(setting, _)| setting.chars().count()).max().unwrap_or(0);

@@ -1,13 +1,15 @@
 //! The settings that decide when a cluster is scaled.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
 use toml::Value;
 
 use super::cluster::{CLUSTER, DAY, seconds};
-use super::field::{Section, count, duration, one_of, percent_or_off, threshold};
+use super::field::{Section, count, duration, flag, one_of, percent_or_off, threshold};
 use super::input::Input;
+use super::metrics::read_metrics;
 use super::problem::Origin;
 use super::schedule::{schedule, time_zone};
 use crate::cluster::{Metric, Timing, Unit};
@@ -40,7 +42,7 @@ const TARGETS: [(Metric, f64); 5] = [
     (Metric::ResponseTime, 300.0),
 ];
 
-pub fn read_policy(input: &mut Input<'_>) -> Policy {
+pub fn read_policy(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Policy {
     let min = input.read(
         &CLUSTER,
         count("min", 1..=1000).default(1),
@@ -99,11 +101,6 @@ pub fn read_policy(input: &mut Input<'_>) -> Policy {
          droplets fail.",
     );
     let (warn_errors, warn_disk) = read_warnings(input);
-    let mut targets = read_targets(input);
-    let use_defaults = [&TARGET, &SCALE_UP, &SCALE_DOWN].iter().all(|section| input.section(section).is_none());
-    let mut scale_up = read_thresholds(input, &SCALE_UP, use_defaults);
-    let mut scale_down = read_thresholds(input, &SCALE_DOWN, use_defaults);
-    convert_shares(input, &mut targets, &mut scale_up, &mut scale_down);
     Policy {
         min,
         max,
@@ -115,7 +112,6 @@ pub fn read_policy(input: &mut Input<'_>) -> Policy {
             _ => ScalingMode::Auto,
         },
         scaling_interval,
-        targets,
         stabilization_up,
         stabilization_down,
         max_step,
@@ -125,14 +121,28 @@ pub fn read_policy(input: &mut Input<'_>) -> Policy {
             "full" => ForecastMode::Full,
             _ => ForecastMode::Off,
         },
-        scale_up,
-        scale_down,
         stale_after,
         replace_unhealthy_after,
         warn_errors,
         warn_disk,
-        ..Policy::default()
+        ..read_goals(input, resolve)
     }
+}
+
+/// Returns a policy with the metrics that scaling follows, and their targets or thresholds.
+fn read_goals(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Policy {
+    let fast_path = input.read(&CLUSTER, flag("fast_path").default(false),
+"Also read the CPU usage over SSH every second, and add droplets within 40 seconds when it is above 90%. docs/fast-path.md explains it.");
+    let own = read_metrics(input, resolve);
+    let mut targets = read_targets(input);
+    let use_defaults =
+        own.is_empty() && [&TARGET, &SCALE_UP, &SCALE_DOWN].iter().all(|section| input.section(section).is_none());
+    let mut scale_up = read_thresholds(input, &SCALE_UP, use_defaults);
+    let mut scale_down = read_thresholds(input, &SCALE_DOWN, use_defaults);
+    convert_shares(input, &mut targets, &mut scale_up, &mut scale_down);
+    targets.extend(own.iter().map(|own| (own.metric, own.target)));
+    let own_metrics = own.into_iter().map(|own| (own.metric, own.origin)).collect();
+    Policy { targets, own_metrics, fast_path, scale_up, scale_down, ..Policy::default() }
 }
 
 /// Returns the limits for server errors and for disks.
@@ -194,7 +204,7 @@ fn read_thresholds(input: &mut Input<'_>, section: &'static Section, use_default
             Metric::Requests => (200.0, 80.0, false),
             Metric::ResponseTime => (500.0, 150.0, false),
             // More droplets do not cure these.
-            Metric::Errors | Metric::Disk => continue,
+            Metric::Errors | Metric::Disk | Metric::Own(_) => continue,
         };
         let value = number(if is_up { up } else { down });
         let mut field = threshold(metric);
@@ -277,7 +287,11 @@ pub fn check_policy(input: &mut Input<'_>, policy: &Policy, timing: &Timing, nam
     }
     let thresholds = [(&SCALE_UP, &policy.scale_up), (&SCALE_DOWN, &policy.scale_down)];
     let threshold = thresholds.iter().find_map(|(section, all)| Some(section.key(all.keys().next()?.key())));
-    let target = policy.targets.keys().next().map(|metric| TARGET.key(metric.key()));
+    let target = policy
+        .targets
+        .keys()
+        .next()
+        .map(|metric| if metric.own_kind().is_some() { "metrics".to_owned() } else { TARGET.key(metric.key()) });
     match (threshold, target) {
         (Some(threshold), Some(target)) => {
             let rule = "a cluster is scaled by targets or by thresholds. Remove one of the two";

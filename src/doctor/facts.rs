@@ -22,6 +22,8 @@ pub struct Program {
     pub usage: Usage,
     /// Whether the thresholds are the defaults of `scale.go`, not configured ones.
     pub has_default_thresholds: bool,
+    /// The drain program, if it cannot be found. Trying it would stop a worker.
+    pub missing_drain: Option<String>,
 }
 
 /// Everything that the checks need.
@@ -57,7 +59,7 @@ impl<'a> Facts<'a> {
         findings: &'a [Finding],
         program: Program,
     ) -> Self {
-        let is_detached = !observation.members.iter().any(|member| member.attached);
+        let is_detached = spec.has_load_balancer() && !observation.members.iter().any(|member| member.attached);
         let (account, base_actions, sizes, load_balancers) = future::join4(
             cloud.all_droplets(),
             OptionFuture::from(observation.base.map(|base| cloud.actions(base))),

@@ -41,7 +41,7 @@ fn topic(finding: &Finding) -> Topic {
         FindingKind::Problem(Problem::NoSnapshot { .. } | Problem::SeveralSnapshots { .. }) => Topic::Snapshot,
         FindingKind::Problem(Problem::NoLoadBalancer { .. } | Problem::SeveralLoadBalancers { .. })
         | FindingKind::MassFailure(_) => Topic::LoadBalancer,
-        FindingKind::Problem(Problem::NoHttpMetrics { .. }) => Topic::Targets,
+        FindingKind::Problem(Problem::NoHttpMetrics { .. } | Problem::OwnMetric { .. }) => Topic::Targets,
         _ if finding.droplet.is_some() => Topic::Droplet,
         _ => Topic::Cluster,
     }
@@ -52,7 +52,7 @@ fn is_normal_or_explained(kind: &FindingKind, facts: &Facts<'_>) -> bool {
     match kind {
         // Controllers or people act at the same time.
         FindingKind::SeveralLocks { .. } | FindingKind::ScaledRepeatedly { .. } => true,
-        FindingKind::Unhealthy => facts.observation.mass_failure().is_some(),
+        FindingKind::Unhealthy | FindingKind::FailsCheck => facts.observation.mass_failure().is_some(),
         FindingKind::ServerErrors { .. } => facts.observation.serving().next().is_none(),
         FindingKind::Detached | FindingKind::DetachedTogether => {
             facts.other_load_balancer().is_some() || foreign_tag(facts).is_some()

@@ -8,6 +8,7 @@ mod clock;
 mod clones;
 mod facts;
 mod findings;
+mod jobs;
 mod limits;
 mod load_balancer;
 mod missing;
@@ -109,6 +110,7 @@ pub fn diagnose(facts: &Facts<'_>) -> Vec<Diagnosis> {
     found.extend(findings::check(facts));
     found.extend(snapshot::check(facts));
     found.extend(load_balancer::check(facts));
+    found.extend(jobs::check(facts));
     found.extend(sizes::check(facts));
     found.extend(ssh_keys::check(facts));
     found.extend(clones::check(facts));

@@ -1,7 +1,7 @@
 //! Targets and thresholds that no load can reach or that even an idle droplet exceeds.
 
 use super::{Diagnosis, Facts, Topic};
-use crate::cluster::{Busy, IDLE_FREE_MEMORY, Metric};
+use crate::cluster::{Busy, IDLE_FREE_MEMORY, Metric, MetricOrigin};
 use crate::findings::Level;
 use crate::policy::Thresholds;
 
@@ -36,7 +36,17 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
         down.retain(|fault| fault.metric != Metric::FreeMemory || up.iter().all(|other| other.metric != fault.metric));
         [up, down].concat()
     };
-    faults.iter().map(|fault| fault.explain(facts)).collect()
+    faults.iter().map(|fault| fault.explain(facts)).chain(policy.own_metrics.iter().filter_map(check_query)).collect()
+}
+
+/// Finds a query that turns missing data into zero.
+fn check_query((metric, origin): (&Metric, &MetricOrigin)) -> Option<Diagnosis> {
+    let MetricOrigin::Prometheus { query, .. } = origin else { return None };
+    query.split_whitespace().collect::<String>().to_lowercase().contains("vector(0)").then(|| {
+        let problem = format!("the query of the metric {} falls back to vector(0)", metric.key());
+        let consequence = "If the exporter fails, the metric is 0 and droplets are removed.";
+        Diagnosis::new(Level::Warning, Topic::Targets, problem, consequence, "Remove `or vector(0)`".to_owned())
+    })
 }
 
 fn check_section(section: &'static str, values: &Thresholds, facts: &Facts<'_>) -> Vec<TargetFault> {
@@ -63,7 +73,7 @@ fn idle_value(metric: Metric, facts: &Facts<'_>) -> Option<f64> {
         Metric::Memory => Some(100.0 * (1.0 - IDLE_FREE_MEMORY)),
         Metric::FreeMemory => Some(facts.clone_sizes().first()?.idle_free_memory_mb()),
         Metric::ResponseTime => Some(1.0),
-        Metric::OutboundBandwidth | Metric::Requests | Metric::Errors | Metric::Disk => None,
+        Metric::OutboundBandwidth | Metric::Requests | Metric::Errors | Metric::Disk | Metric::Own(_) => None,
     }
 }
 

@@ -26,7 +26,7 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     // `init` needs more.
     missing.retain(|scope| SCOPES.contains(scope));
     // Droplets join such a load balancer by their tag.
-    missing.retain(|scope| !(is_by_tag && *scope == "load_balancer:update"));
+    missing.retain(|scope| !((is_by_tag || !facts.spec.has_load_balancer()) && *scope == "load_balancer:update"));
     let missing = Some(MissingScopes(missing)).filter(|missing| !missing.0.is_empty());
     missing.map(|missing| missing.explain()).into_iter().chain(release).collect()
 }

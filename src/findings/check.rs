@@ -9,7 +9,7 @@ use shell_words::quote;
 use super::{Finding, FindingKind, release};
 use crate::cluster::{
     ClusterSpec, DETACHED_TAG, Droplet, DropletId, DropletStatus, Health, LoadBalancer, Member, Membership, Metric,
-    Observation, RETIRED_TAG, ReleaseKind, Responses, Role, elapsed,
+    Observation, OperationTag, RETIRED_TAG, ReleaseKind, Responses, Role, StuckDrain, elapsed,
 };
 use crate::policy::{Limits, Policy};
 use crate::release::deploy_command;
@@ -30,6 +30,7 @@ pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
         .chain(release::check(observation, spec, policy))
         .chain(check_errors(observation, spec, policy))
         .chain(check_presences(observation))
+        .chain(check_live(observation))
         .map(Finding::for_cluster)
         .chain(check_load_balancer(observation, spec))
         .chain(check_health(observation))
@@ -79,6 +80,11 @@ fn check_cluster(observation: &Observation, policy: &Policy) -> Vec<FindingKind>
     let duplicates = names.into_iter().filter(|(_, count)| *count > 1);
     found.extend(duplicates.map(|(name, count)| FindingKind::DuplicateName { name: name.to_owned(), count }));
     found
+}
+
+fn check_live(observation: &Observation) -> Option<FindingKind> {
+    let live = observation.live.as_ref().filter(|live| live.failing * 2 >= live.sampled)?;
+    Some(FindingKind::NoLiveSamples { error: live.error.clone()? })
 }
 
 /// Returns who scaled the cluster last, if nothing does now.
@@ -175,6 +181,9 @@ fn check_base_tags(observation: &Observation, spec: &ClusterSpec, policy: &Polic
 
 fn check_droplet(member: &Member, observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Finding> {
     let droplet = &member.droplet;
+    if member.is_finishing() {
+        return check_finishing(member, observation, spec).into_iter().collect();
+    }
     if member.is_unfinished() || member.is_rolling() {
         let kind = if member.is_being_created(observation.at) {
             let since = Duration::from_secs(elapsed(droplet.created_at, observation.at).as_secs());
@@ -202,13 +211,26 @@ fn check_droplet(member: &Member, observation: &Observation, spec: &ClusterSpec,
         let is_useless = match kind {
             FindingKind::Off | FindingKind::NeverActive | FindingKind::Detached => true,
             // If most droplets fail the health check, the check itself may be wrong.
-            FindingKind::Unhealthy => observation.mass_failure().is_none(),
+            FindingKind::Unhealthy | FindingKind::FailsCheck => observation.mass_failure().is_none(),
             _ => false,
         };
         let is_removable = is_useless && member.role == Role::Clone && !droplet.is_protected(spec);
         Finding { command: command(&kind, member, observation), ..Finding::for_droplet(kind, droplet, is_removable) }
     };
     kinds.into_iter().flatten().map(finding).collect()
+}
+
+fn check_finishing(member: &Member, observation: &Observation, spec: &ClusterSpec) -> Option<Finding> {
+    let (droplet, id, operation) = (&member.droplet, member.droplet.id, member.droplet.finishing()?);
+    let Some(why) = observation.stuck_drain(member, spec) else {
+        let since = Duration::from_secs(elapsed(operation.at, observation.at).as_secs());
+        return Some(Finding::for_droplet(FindingKind::Finishing { since }, droplet, false));
+    };
+    let command = match why {
+        StuckDrain::Kept => format!("doctl compute droplet untag {id} --tag-name {}", operation.finishing()),
+        _ => format!("doctl compute droplet-action power-off {id}"),
+    };
+    Some(Finding { command: Some(command), ..Finding::for_droplet(FindingKind::NotDrained(why), droplet, false) })
 }
 
 /// Returns the command that solves a droplet's problem. Droplets that dropscale does not manage need `doctl`.
@@ -220,6 +242,10 @@ fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Op
         FindingKind::Off if is_guest => power_on_command(id),
         FindingKind::Off => dropscale("power-on"),
         FindingKind::Detached if is_guest => attach_command(observation.load_balancer.as_ref()?, id),
+        FindingKind::Untagged { tag } if observation.load_balancer.is_none() => {
+            format!("doctl compute droplet tag {id} --tag-name {tag}")
+        }
+        FindingKind::BaseNotReplaced if observation.load_balancer.is_none() => return None,
         FindingKind::Detached | FindingKind::TakenOut | FindingKind::Untagged { .. } => dropscale("attach"),
         FindingKind::Outdated => deploy_command(observation.release.as_ref()?.in_use.image, observation),
         FindingKind::BaseNotReplaced => command(&FindingKind::Outdated, member, observation)? + " --retire-base",
@@ -249,6 +275,11 @@ fn check_serving(member: &Member, observation: &Observation, spec: &ClusterSpec)
         (DropletStatus::Active, Some(balancer)) if !member.attached && balancer.sends_to(&member.droplet) => {
             Some(FindingKind::Untagged { tag: spec.tag.clone() })
         }
+        (DropletStatus::Active, None)
+            if !member.attached && member.droplet.is_owned(spec) && !spec.has_load_balancer() =>
+        {
+            Some(FindingKind::Untagged { tag: spec.tag.clone() })
+        }
         (DropletStatus::Active, Some(_)) if !member.attached => {
             let is_intended =
                 member.droplet.has_tag(if member.role == Role::Base { RETIRED_TAG } else { DETACHED_TAG });
@@ -258,7 +289,8 @@ fn check_serving(member: &Member, observation: &Observation, spec: &ClusterSpec)
         (DropletStatus::Active, _)
             if member.health == Health::Unhealthy && age > spec.timing.boot + spec.timing.health_known() =>
         {
-            Some(FindingKind::Unhealthy)
+                        let is_own_check = !spec.has_load_balancer() && !spec.clone.check.is_empty();
+            Some(if is_own_check { FindingKind::FailsCheck } else { FindingKind::Unhealthy })
         }
         _ => None,
     }
@@ -278,7 +310,7 @@ fn check_metrics(member: &Member, spec: &ClusterSpec) -> Option<FindingKind> {
 
 /// Returns a leftover operation tag. Only call it for droplets without a running operation.
 fn foreign_operation_tag(droplet: &Droplet) -> Option<FindingKind> {
-    let tag = droplet.draining().map(|o| o.draining()).or_else(|| droplet.pending_tag().cloned())?;
+    let tag = droplet.tags.iter().find(|tag| OperationTag::is_unfinished(tag))?.clone();
     Some(FindingKind::ForeignOperationTag { tag })
 }
 

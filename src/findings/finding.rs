@@ -93,6 +93,7 @@ impl Finding {
             | FindingKind::NobodyScales { has_stopped: true, .. }
             | FindingKind::Releasing { .. }
             | FindingKind::BeingCreated { .. }
+            | FindingKind::Finishing { .. }
             | FindingKind::ScaledRepeatedly { .. }
             | FindingKind::SeveralLocks { .. }
             | FindingKind::TakenOut
@@ -109,6 +110,7 @@ impl Finding {
             self.kind,
             FindingKind::PartlyCreated
                 | FindingKind::PartlyRemoved
+                | FindingKind::NotDrained(_)
                 | FindingKind::Off
                 | FindingKind::NeverActive
                 | FindingKind::Detached

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::ReleaseFinding;
-use crate::cluster::{DropletId, MassFailure, Metric, Problem};
+use crate::cluster::{DropletId, MassFailure, Metric, Problem, StuckDrain};
 use crate::policy::Limits;
 
 /// A problem of a cluster or droplet.
@@ -97,6 +97,11 @@ pub enum FindingKind {
         /// Those of this machine.
         own: (usize, usize),
     },
+    /// The fast path gets too few live samples.
+    NoLiveSamples {
+        /// The reason for one of the droplets.
+        error: String,
+    },
     /// Something is wrong with a release.
     Release(ReleaseFinding),
     /// A release replaces clones.
@@ -127,6 +132,13 @@ pub enum FindingKind {
     },
     /// The droplet was only partly created.
     PartlyCreated,
+    /// The droplet finishes its jobs, and is removed afterwards.
+    Finishing {
+        /// For how long.
+        since: Duration,
+    },
+    /// The droplet was told to finish its jobs, and its removal needs a person.
+    NotDrained(StuckDrain),
     /// The droplet was only partly removed.
     PartlyRemoved,
     /// The droplet has the tag of an operation, but dropscale did not create it.
@@ -155,6 +167,8 @@ pub enum FindingKind {
     },
     /// The droplet fails the load balancer's health check.
     Unhealthy,
+    /// The droplet fails `clone.check`, in a cluster without a load balancer.
+    FailsCheck,
     /// The droplet's metrics agent sends nothing.
     NoMetrics {
         /// For how long, if it has ever sent anything.

@@ -5,7 +5,7 @@ use std::mem::discriminant;
 use shell_words::quote;
 
 use super::{Finding, FindingKind, Level};
-use crate::cluster::{dollars, format_duration, format_time_left, plural, short_list};
+use crate::cluster::{StuckDrain, dollars, format_duration, format_time_left, plural, short_list};
 
 /// The same finding on one or more droplets. Never empty.
 #[derive(Debug)]
@@ -21,6 +21,7 @@ pub fn group_findings<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Ve
             first.droplet.is_some()
                 && finding.droplet.is_some()
                 && discriminant(&first.kind) == discriminant(&finding.kind)
+                && (first.kind == finding.kind || !matches!(first.kind, FindingKind::NotDrained(_)))
                 && first.is_removable == finding.is_removable
         };
         match groups.iter_mut().find(is_same) {
@@ -57,11 +58,6 @@ impl FindingGroup<'_> {
     #[must_use]
     pub fn what(&self) -> String {
         let first = self.0[0];
-        let who = match self.0.len() {
-            1 => first.name.clone(),
-            count => format!("{count} droplets ({})", short_list(&self.0, |finding| finding.name.clone())),
-        };
-        let (is, was, cost) = (self.number("is", "are"), self.number("was", "were"), self.cost());
         match &first.kind {
             FindingKind::Problem(problem) => problem.what(),
             FindingKind::Release(found) => found.what(),
@@ -78,11 +74,6 @@ impl FindingGroup<'_> {
                     released.as_ref().map(|version| format!(" after the release of {version}")).unwrap_or_default();
                 format!("{percent:.1}% of all responses are server errors{after}")
             }
-            FindingKind::DiskFull { percent } if self.0.len() == 1 => {
-                format!("the disk of {who} is {percent:.0}% full")
-            }
-            FindingKind::DiskFull { .. } => format!("the disks of {who} are nearly full"),
-            FindingKind::LeftOut => format!("a rolling command was interrupted on {who}"),
             FindingKind::DuplicateName { name, count } => format!("{count} droplets are named {name}"),
             FindingKind::DropletsOutsideCluster { droplets } => {
                 format!("the load balancer has droplets outside the cluster ({})", short_list(droplets, |id| *id))
@@ -115,16 +106,45 @@ impl FindingGroup<'_> {
             FindingKind::SeveralLocks { count } => {
                 format!("{count} operations are starting simultaneously: one of them continues, the others stop")
             }
+            FindingKind::NoLiveSamples { error } => {
+                format!("the fast path cannot read most droplets over SSH ({error})")
+            }
+            _ => self.what_of_droplets(),
+        }
+    }
+
+    fn what_of_droplets(&self) -> String {
+        let first = self.0[0];
+        let who = match self.0.len() {
+            1 => first.name.clone(),
+            count => format!("{count} droplets ({})", short_list(&self.0, |finding| finding.name.clone())),
+        };
+        let (is, was, cost) = (self.number("is", "are"), self.number("was", "were"), self.cost());
+        match &first.kind {
+            FindingKind::DiskFull { percent } if self.0.len() == 1 => {
+                format!("the disk of {who} is {percent:.0}% full")
+            }
+            FindingKind::DiskFull { .. } => format!("the disks of {who} are nearly full"),
+            FindingKind::LeftOut => format!("a rolling command was interrupted on {who}"),
             FindingKind::BeingCreated { since, usual } => {
                 let usual = usual.map_or_else(String::new, |usual| format!(", usually {}", format_duration(usual)));
                 format!("{who} {is} being created ({} so far{usual})", format_duration(*since))
             }
+            FindingKind::Finishing { since } => {
+                format!(
+                    "{who} {is} finishing {} jobs ({} so far)",
+                    self.number("its", "their"),
+                    format_duration(*since)
+                )
+            }
+            FindingKind::NotDrained(why) => format!("{who} did not drain and {is} still billed{cost}, because {why}"),
             FindingKind::PartlyCreated => format!("{who} {is} only partly created and {is} being billed{cost}"),
             FindingKind::PartlyRemoved => format!("{who} {is} only partly removed and {is} still billed{cost}"),
             FindingKind::ForeignOperationTag { .. } => {
                 let (has, it) = (self.number("has", "have"), self.number("it", "them"));
                 format!("{who} {has} the tag of an operation, but dropscale did not create {it}")
             }
+            FindingKind::FailsCheck => format!("{who} {} `clone.check`", self.number("fails", "fail")),
             FindingKind::Off => format!("{who} {is} off and still billed{cost}"),
             FindingKind::NeverActive => format!("{who} {is} still not active{cost}"),
             FindingKind::Detached | FindingKind::DetachedTogether => {
@@ -146,6 +166,8 @@ impl FindingGroup<'_> {
             }
             FindingKind::NoMetrics { .. } => format!("{who} {} no metrics", self.number("sends", "send")),
             FindingKind::Guest => format!("{who} {was} not created by dropscale and will not be changed{cost}"),
+            // `what` describes the findings about the whole cluster.
+            _ => who,
         }
     }
 
@@ -160,6 +182,7 @@ impl FindingGroup<'_> {
             }
             FindingKind::TooManyDroplets { .. } => "Autoscaling removes clones until the maximum is reached.",
             FindingKind::MassFailure(_) => "Autoscaling removes nothing until it passes.",
+            FindingKind::NoLiveSamples { .. } => "Scaling by the metrics of DigitalOcean continues.",
             FindingKind::ServerErrors { .. } => "Requests of users fail.",
             FindingKind::DiskFull { .. } => "Writing will fail soon.",
             FindingKind::LeftOut => "The command may have run. It is not repeated.",
@@ -174,6 +197,8 @@ impl FindingGroup<'_> {
                 "Restoring a large snapshot takes up to half an hour. Autoscaling or the next command will continue."
             }
             FindingKind::PartlyCreated | FindingKind::PartlyRemoved => "An operation was interrupted.",
+            FindingKind::Finishing { .. } => "Autoscaling or `dropscale doctor --fix` continues the removal.",
+            FindingKind::NotDrained(_) => "Autoscaling removes no other clone meanwhile.",
             FindingKind::ForeignOperationTag { .. } => "dropscale ignores the tag.",
             FindingKind::Off | FindingKind::NeverActive | FindingKind::Detached | FindingKind::Unhealthy => {
                 self.number("It gets no requests.", "They get no requests.")
@@ -211,6 +236,14 @@ impl FindingGroup<'_> {
             FindingKind::TooManyDroplets { count, .. } => {
                 format!("to keep them, set `max = {count}` in the configuration")
             }
+            FindingKind::NotDrained(StuckDrain::Kept) => {
+                self.with_command("start the workers again, and end the removal")
+            }
+            FindingKind::NotDrained(_) => self
+                .with_command(&format!("check the command and the jobs, or give the jobs up by powering {them} off")),
+            FindingKind::MassFailure(_) if self.0[0].command.is_none() => {
+                "correct `clone.check`, or the droplets".to_owned()
+            }
             FindingKind::MassFailure(_) => "correct the load balancer's settings, or the servers".to_owned(),
             FindingKind::DuplicateName { .. } => {
                 "rename all but one with `doctl compute droplet-action rename ID --droplet-name NAME`".to_owned()
@@ -247,8 +280,11 @@ impl FindingGroup<'_> {
                 format!("run `{}` to replace {them}", self.0[0].command.as_deref().unwrap_or("dropscale deploy"))
             }
             FindingKind::TakenOut => self.with_command(&format!("put {them} back")),
+            FindingKind::BaseNotReplaced if self.0[0].command.is_none() => "update it by hand".to_owned(),
             FindingKind::BaseNotReplaced => self.with_command("let a clone take its place"),
             FindingKind::Untagged { .. } => self.with_command("add the tag"),
+            FindingKind::NoLiveSamples { .. } => "check that `dropscale top` works for this user".to_owned(),
+            FindingKind::FailsCheck => self.or_remove(&format!("check {them} with `dropscale ssh`")),
             FindingKind::Unhealthy => self.or_remove(self.number("check its server", "check their servers")),
             FindingKind::NoMetrics { silent_for: Some(_) } => format!("restart the metrics agent on {them}"),
             FindingKind::NoMetrics { silent_for: None } => format!("install the metrics agent on {them}"),

@@ -2,9 +2,11 @@
 //!
 //! A [`LiveSource`] reads one droplet. `remote` does that over SSH with `assets/probe.sh`, whose counters `parse` turns into a
 //! `sample`. The `sampler` reads many droplets, and `timeline` keeps their last 15 minutes. `programs` and `anomaly` compare them.
+//! `periods` sums them up for the fast path.
 
 mod anomaly;
 mod parse;
+mod periods;
 mod programs;
 mod remote;
 mod sample;
@@ -12,6 +14,7 @@ mod sampler;
 mod timeline;
 
 pub(crate) use anomaly::{Anomaly, find_anomalies};
+pub(crate) use periods::LoadWatch;
 pub(crate) use programs::{ProgramTotal, sum_programs};
 pub use sample::{Disk, Gauge, LiveSample, ProgramUsage, Scan};
 pub(crate) use sample::{SCAN_INTERVAL_S, format_bytes};

@@ -57,7 +57,7 @@ impl Gauge {
             Metric::Memory => Self::Memory,
             Metric::OutboundBandwidth => Self::Outbound,
             Metric::Disk => Self::Disk,
-            Metric::Requests | Metric::ResponseTime | Metric::Errors => return None,
+            Metric::Requests | Metric::ResponseTime | Metric::Errors | Metric::Own(_) => return None,
         })
     }
 

@@ -36,7 +36,7 @@ pub fn assemble(spec: &ClusterSpec, at: Timestamp, mut droplets: Vec<Droplet>, r
     observation.members = droplets
         .into_iter()
         .map(|droplet| {
-            let attached = droplet.has_tag(&spec.tag) && sends_to(&droplet);
+            let attached = droplet.has_tag(&spec.tag) && (sends_to(&droplet) || !spec.has_load_balancer());
             let role = droplet.role(spec, observation.base);
             Member::new(droplet, role, attached)
         })
@@ -97,8 +97,11 @@ pub fn read_release(observation: &mut Observation, unused: &[String], spec: &Clu
         observation.release_records = ReleaseRecord::history(records, newest.origin, release);
     }
     if observation.releasing.is_some() {
-        let ids: BTreeSet<DropletId> = observation.members.iter().map(|member| member.droplet.id).collect();
-        for member in observation.members.iter_mut().filter(|member| member.role == Role::Clone) {
+        // A clone that finishes its jobs is no longer part of a pair, although it stays for hours.
+        let staying = observation.members.iter().filter(|member| member.droplet.finishing().is_none());
+        let ids: BTreeSet<DropletId> = staying.map(|member| member.droplet.id).collect();
+        let is_clone = |member: &&mut Member| member.role == Role::Clone && ids.contains(&member.droplet.id);
+        for member in observation.members.iter_mut().filter(is_clone) {
             let replaced = member.droplet.tags.iter().find_map(|tag| parse_replaces(tag));
             member.replaces = replaced.map(|(id, _)| id).filter(|id| ids.contains(id));
         }

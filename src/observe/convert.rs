@@ -26,7 +26,7 @@ pub fn droplet(metric: Metric, fetched: &Fetched, size: &Size) -> Vec<Sample> {
         Metric::Disk => {
             disk_percent(fetched.droplet(DropletSeries::FilesystemFree), fetched.droplet(DropletSeries::FilesystemSize))
         }
-        Metric::Requests | Metric::ResponseTime | Metric::Errors => Vec::new(),
+        Metric::Requests | Metric::ResponseTime | Metric::Errors | Metric::Own(_) => Vec::new(),
     }
 }
 

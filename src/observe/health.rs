@@ -8,7 +8,8 @@ use jiff::Timestamp;
 
 use crate::cloud::{Cloud, CloudError, Window};
 use crate::cluster::{
-    Droplet, DropletId, Health, LabelledSeries, LoadBalancerId, LoadBalancerSeries, Sample, Series, elapsed,
+    Droplet, DropletId, Health, LabelledSeries, LoadBalancerId, LoadBalancerSeries, Observation, Sample, Series,
+    elapsed,
 };
 
 /// Older results are ignored.
@@ -52,6 +53,18 @@ impl HealthChecks {
             self.results.entry(name.clone()).or_default().merge(samples);
         }
         true
+    }
+
+    /// Records which droplets serve in the current step, where no load balancer does. The past load needs their number.
+    pub fn record(&mut self, observation: &Observation, step: Duration) {
+        let (now_s, step_s) = (observation.at.as_second(), step.as_secs().cast_signed().max(1));
+        let Ok(at) = Timestamp::from_second(now_s - now_s.rem_euclid(step_s)) else { return };
+        for member in &observation.members {
+            let results = self.results.entry(member.droplet.id.to_string()).or_default();
+            if results.at(at).is_none() {
+                results.merge([Sample { at, value: f64::from(u8::from(member.serves())) }]);
+            }
+        }
     }
 
     /// Returns the results of a droplet.

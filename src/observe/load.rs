@@ -57,6 +57,7 @@ impl Past<'_> {
                     let values: Vec<f64> = measured.iter().filter_map(|(m, _)| self.value(m, *metric, at)).collect();
                     Estimate::from_sample(&values, if is_whole { 0 } else { count })?
                 }
+                Scope::Own => return None,
                 Scope::LoadBalancer => {
                     let value = self.samples.balancer(*metric)?.at(at)?;
                     Estimate::exact(if *metric == Metric::Requests { value / serving } else { value })
@@ -66,7 +67,7 @@ impl Past<'_> {
         };
         let values: BTreeMap<Metric, Estimate> = metrics.iter().filter_map(estimate).collect();
         let is_known = |member: &Member, metric: &Metric| {
-            metric.scope() == Scope::LoadBalancer || self.value(member, *metric, at).is_some()
+            metric.scope() != Scope::Droplet || self.value(member, *metric, at).is_some()
         };
         let reporting = read.iter().filter(|(m, _)| metrics.iter().all(|metric| is_known(m, metric))).count();
         let missing = read.len() - reporting;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future;
 use futures::stream::{self, StreamExt};
 use jiff::Timestamp;
 
@@ -36,8 +37,13 @@ impl<C: Cloud> Observer<C> {
         let now = observation.at;
         let cloud = &*self.cloud;
         let mut responses: Vec<_> = stream::iter(jobs.into_iter().enumerate())
-            .map(|(turn, job)| async move { (turn, job::fetch(cloud, &job).await, job) })
+            .map(|(turn, job)| async move {
+                // Waiting for the next minute would delay the decision. The job stays due.
+                let is_postponed = cloud.usage().is_minute_full_for_metrics(job.requests());
+                if is_postponed { None } else { Some((turn, job::fetch(cloud, &job).await, job)) }
+            })
             .buffer_unordered(PARALLEL_REQUESTS)
+            .filter_map(future::ready)
             .collect()
             .await;
         // The reported error must not depend on which request finished first.
@@ -132,6 +138,9 @@ impl<C: Cloud> Observer<C> {
         }
         let serving = observation.serving().count();
         self.samples.record_serving_count(now, serving);
+        if !self.spec.has_load_balancer() {
+            self.samples.checks.record(observation, timing.metrics_step);
+        }
         observation.cluster_readings = self.samples.cluster_means(since, window, serving);
         observation.responses.clone_from(&self.samples.responses);
         // Errors matter right after scaling, too.
@@ -141,6 +150,7 @@ impl<C: Cloud> Observer<C> {
                 .insert(Metric::Errors, Reading { value: newest.error_share() * 100.0, at: newest.at });
         }
         observation.history = self.calculate_load(observation);
+        self.fill_in_own_metrics(observation);
         if self.selection.has_forecast {
             self.update_requests(now);
             observation.requests = Arc::clone(&self.requests);

@@ -4,6 +4,7 @@
 //! `read` gets the resources, and `measure` their metrics.
 //! `schedule` decides which metrics are due, and `sampling` for which droplets. `job` fetches them, `convert` turns the API's
 //! series into metrics, and `samples` keeps them. `health` reads the health checks, `load` calculates the past load.
+//! `own` reads the metrics of other sources, and `own_check` the health of droplets without a load balancer.
 //! `resolve` finds the resources that the configuration names, and `budget` limits how often detail pages are updated.
 //!
 //! `account` lists a whole account, `watched` reads the metrics of its groups, and `allowance` limits the requests of both.
@@ -20,6 +21,8 @@ mod job;
 mod load;
 mod measure;
 mod memory;
+mod own;
+mod own_check;
 mod past;
 mod read;
 mod resolve;
@@ -41,6 +44,7 @@ use creation::CreationTime;
 use health::Checked;
 use jiff::Timestamp;
 use memory::MemoryTotals;
+pub(crate) use own_check::call_for;
 pub use past::{Capacity, PastTraffic, read_past_traffic};
 use resolve::NameCache;
 pub use resolve::find_image;
@@ -91,6 +95,7 @@ pub struct Observer<C> {
     /// Whether the last health checks named none of the droplets.
     is_health_unknown: bool,
     trial: TrialReader,
+    own: Vec<own::OwnReader>,
 }
 
 impl<C: Cloud> Observer<C> {
@@ -112,6 +117,7 @@ impl<C: Cloud> Observer<C> {
             creation_time: CreationTime::default(),
             health: BTreeMap::new(),
             is_health_unknown: false,
+            own: Vec::new(),
             trial: TrialReader::default(),
             selection,
         }
@@ -135,6 +141,7 @@ impl<C: Cloud> Observer<C> {
             creation_time: self.creation_time,
             health: self.health.clone(),
             is_health_unknown: false,
+            own: Vec::new(),
             trial: self.trial.clone(),
             selection: MetricSelection::default(),
         }
@@ -188,7 +195,9 @@ impl<C: Cloud> Observer<C> {
 
     /// Reads everything, including metrics that can have new samples.
     pub async fn observe(&mut self) -> Result<Observation, CloudError> {
-        let observation = self.read().await?;
+        let mut observation = self.read().await?;
+        Box::pin(self.read_own_metrics(observation.at)).await;
+        Box::pin(self.run_own_checks(&mut observation)).await;
         self.measure(observation).await
     }
 

@@ -77,6 +77,7 @@ impl<C: Cloud> Observer<C> {
     /// count.
     pub async fn read_with_health(&mut self) -> Result<Observation, CloudError> {
         let mut observation = self.read().await?;
+        Box::pin(self.run_own_checks(&mut observation)).await;
         if let Some(balancer) = &observation.load_balancer {
             let droplets: Vec<&Droplet> = observation.members.iter().map(|m| &m.droplet).collect();
             let step = self.spec.timing.metrics_step;
@@ -86,6 +87,8 @@ impl<C: Cloud> Observer<C> {
                 Err(_) => {}
             }
             self.fill_in_health(&mut observation);
+        }
+        if observation.require_intake(&self.spec).is_ok() {
             match Box::pin(self.trial.read(&*self.cloud, &observation, &self.spec)).await {
                 Ok(trial) => observation.trial = trial,
                 Err(error) if error.is_transient() => return Err(error),

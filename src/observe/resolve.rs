@@ -184,6 +184,9 @@ async fn find_load_balancer(
     known: Option<&LoadBalancerId>,
     name: &str,
 ) -> Result<Found<LoadBalancer>, CloudError> {
+    if name.is_empty() {
+        return Ok(Found { value: None, problem: None });
+    }
     if let Some(id) = known {
         match cloud.load_balancer(id).await {
             Ok(balancer) if balancer.name == name || balancer.id.0 == name => return Ok(Ok(balancer).into()),

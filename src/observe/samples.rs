@@ -19,6 +19,8 @@ pub struct Samples {
     droplets: BTreeMap<DropletId, BTreeMap<Metric, Series>>,
     /// As the load balancer reports them: [`Metric::Requests`] is the total over all droplets.
     balancer: BTreeMap<Metric, Series>,
+    /// The user's own metrics, as their sources report them.
+    own: BTreeMap<Metric, Series>,
     pub(super) checks: HealthChecks,
     /// The last responses of the load balancer, once they were read.
     pub(super) responses: Option<Vec<Responses>>,
@@ -45,6 +47,14 @@ impl Samples {
     pub(super) fn add_balancer(&mut self, metric: Metric, samples: Vec<Sample>) {
         let changed = self.balancer.entry(metric).or_default().merge(samples);
         self.revision += u64::from(changed);
+    }
+
+    pub(super) fn add_own(&mut self, metric: Metric, samples: Vec<Sample>) {
+        self.revision += u64::from(self.own.entry(metric).or_default().merge(samples));
+    }
+
+    pub(super) fn own(&self, metric: Metric) -> &[Sample] {
+        self.own.get(&metric).map(Series::samples).unwrap_or_default()
     }
 
     pub(super) fn add_responses(&mut self, new: Vec<Responses>) {
@@ -90,7 +100,9 @@ impl Samples {
 
     pub(super) fn forget_before(&mut self, from: Timestamp) {
         let droplets = self.droplets.values_mut().flat_map(BTreeMap::values_mut);
-        for series in droplets.chain(self.balancer.values_mut()).chain([&mut self.serving_counts]) {
+        for series in
+            droplets.chain(self.balancer.values_mut()).chain(self.own.values_mut()).chain([&mut self.serving_counts])
+        {
             series.forget_before(from);
         }
         self.checks.forget_before(from);
@@ -186,10 +198,10 @@ impl Samples {
                 cluster.insert(metric, Series::new(all.chunk_by(|a, b| a.at == b.at).map(mean)));
             }
         }
-        for (metric, series) in &self.balancer {
-            let per_droplet = |sample: &Sample| match metric {
-                Metric::Requests => Some(Sample { value: sample.value / self.serving_count_at(sample.at)?, ..*sample }),
-                _ => Some(*sample),
+        for (metric, series) in self.balancer.iter().chain(&self.own) {
+            let per_droplet = |sample: &Sample| {
+                let droplets = if metric.is_total() { self.serving_count_at(sample.at)? } else { 1.0 };
+                Some(Sample { value: sample.value / droplets, ..*sample })
             };
             cluster.insert(*metric, Series::new(series.samples().iter().filter_map(per_droplet)));
         }
@@ -198,7 +210,7 @@ impl Samples {
 
     /// Returns the number of droplets that were serving at a time. For times before the first refresh, counts the droplets
     /// that have a sample.
-    fn serving_count_at(&self, at: Timestamp) -> Option<f64> {
+    pub(super) fn serving_count_at(&self, at: Timestamp) -> Option<f64> {
         let counts = self.serving_counts.samples();
         let known = match counts.partition_point(|s| s.at <= at) {
             0 => {
@@ -223,6 +235,6 @@ fn mean(samples: &[Sample]) -> Sample {
 fn is_from_agent(metric: Metric) -> bool {
     match metric.source() {
         Source::Droplet(series) => !series.contains(&DropletSeries::PublicOutbound),
-        Source::LoadBalancer(_) => false,
+        Source::LoadBalancer(_) | Source::Own => false,
     }
 }

@@ -63,7 +63,10 @@ pub struct FetchSchedule {
     /// The numbers of requests in the last hour.
     sent: VecDeque<(Timestamp, f64)>,
     /// The time of the first refresh, and the hourly requests that were available then.
-    first_available: Option<(Timestamp, f64)>,
+        first_available: Option<(Timestamp, f64)>,
+    /// The droplets that the last refresh read, unless it kept the sample before.
+    last_sample: Option<BTreeSet<DropletId>>,
+
 }
 
 impl FetchSchedule {
@@ -137,8 +140,18 @@ impl FetchSchedule {
         let droplets: Vec<&Droplet> = read.filter(|d| d.status == DropletStatus::Active).collect();
         let is_whole = observation.members.iter().all(|m| m.is_sampled);
         let due = Due { now, range: selection.range, timing };
-        let mut jobs = self.balancer_jobs(observation, selection, &due);
+                let mut jobs = self.balancer_jobs(observation, selection, &due);
         jobs.extend(self.droplet_jobs(&essential, &droplets, |span, at| due.window(span, at, steps)));
+        // A new sample that can't be read in this minute would count as missing data. The last one serves once more.
+        let recent = jobs.iter().filter(|(_, job)| job.span() == Span::Recent).map(|(_, job)| job.requests()).sum();
+        if let Some(last) = self.last_sample.take().filter(|_| !is_whole && usage.is_minute_full_for_metrics(recent)) {
+            for member in &mut observation.members {
+                member.is_sampled = last.contains(&member.droplet.id);
+            }
+            return Vec::new();
+        }
+        self.last_sample = Some(droplets.iter().map(|droplet| droplet.id).collect());
+
         let left = per_step - count(&droplets) * requests(&essential) / f64::from(steps);
         if let Some(steps) = shown_steps(count(&droplets) * requests(&shown) / left, timing)
             && is_whole
@@ -296,7 +309,7 @@ pub(super) fn requests_per_droplet(metrics: &[Metric]) -> f64 {
 fn requests(groups: &[FetchGroup]) -> f64 {
     let series = groups.iter().map(|group| match group.source {
         Source::Droplet(series) => series.len(),
-        Source::LoadBalancer(_) => 0,
+        Source::LoadBalancer(_) | Source::Own => 0,
     });
     series.sum::<usize>() as f64
 }

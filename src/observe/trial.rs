@@ -46,6 +46,9 @@ impl TrialReader {
         let rollout =
             Rollout::running(observation, spec, &policy).filter(|_| observation.unfinished().next().is_none());
         let Some(rollout) = rollout else { return Ok(None) };
+        if !spec.has_load_balancer() {
+            return Ok(Some(own_trial(observation, spec)));
+        }
         let subject =
             (rollout.record.id, rollout.is_judged(), observation.replacements().map(|new| new.droplet.id).collect());
         if let Some((at, known, trial)) = &self.last
@@ -113,6 +116,16 @@ impl TrialReader {
             good_cpu: None,
         })
     }
+}
+
+/// Without a load balancer, a new droplet has passed one check for each step of its life: the first failure would have rejected it.
+fn own_trial(observation: &Observation, spec: &ClusterSpec) -> Trial {
+    let passed = |new: &Member| {
+        let steps =
+            elapsed(new.droplet.created_at, observation.at).as_millis() / spec.timing.metrics_step.as_millis().max(1);
+        (new.droplet.id, usize::try_from(steps).unwrap_or(usize::MAX))
+    };
+    Trial { passed_checks: observation.replacements().map(passed).collect(), ..Trial::default() }
 }
 
 /// Returns the responses in a window. There are none if the load balancer or the API does not report them.

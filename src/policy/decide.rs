@@ -3,14 +3,19 @@
 //! load, and only droplets that pass their health check count.
 
 use std::cmp::Ordering;
+use std::time::Duration;
 
 use jiff::Timestamp;
 
 use super::evaluate::{compare_with_target, compare_with_thresholds, fresh_reading, will_be_relieved};
 use super::{
-    Decision, Forecast, ForecastMode, Policy, Reason, Refusal, Rule, ScalingAction, ScalingMode, Vote, forecast, target,
+    Decision, Forecast, ForecastMode, Policy, Reason, Refusal, Rule, ScalingAction, ScalingMode, Surge, Vote, forecast,
+    target,
 };
-use crate::cluster::{ClusterSpec, DropletStatus, Member, Metric, Observation, Role, Scope, elapsed};
+use crate::cluster::{ClusterSpec, DropletStatus, Member, Metric, Observation, Problem, Role, Scope, elapsed};
+
+/// With the fast path, the load removes no droplet until the newest clone has this age.
+const SURGE_HOLD: Duration = Duration::from_secs(10 * 60);
 
 /// What the cluster needs, whether it is possible or not.
 struct Recommendation {
@@ -35,7 +40,10 @@ pub fn decide(observation: &Observation, spec: &ClusterSpec, policy: &Policy) ->
         // With `Full`, it is a part of what each metric needs.
         ForecastMode::Off | ForecastMode::Full => None,
         ForecastMode::Advise | ForecastMode::On => {
-            let shared = policy.targets.iter().filter(|(metric, _)| !super::stepwise::applies_to(**metric));
+            let shared = policy
+                .targets
+                .iter()
+                .filter(|(metric, _)| !super::stepwise::applies_to(**metric) && metric.own_kind().is_none());
             let forecasts =
                 shared.filter_map(|(metric, target)| forecast(observation, *metric, *target, current, policy));
             forecasts.max_by_key(|forecast| forecast.droplets)
@@ -96,7 +104,7 @@ fn recommend(
     policy: &Policy,
 ) -> Recommendation {
     let current = available_count(observation);
-    if let Err(problem) = observation.require_load_balancer(spec) {
+    if let Err(problem) = observation.require_intake(spec) {
         let reason = Reason::NoLoadBalancer { problem };
         return Recommendation { action: ScalingAction::NoChange, desired: current, reason };
     }
@@ -111,6 +119,7 @@ fn recommend(
     } else {
         recommend_by_targets(tracked, forecast, observation, spec, policy)
     };
+    let by_load = recommend_by_surge(&by_load, observation, policy).unwrap_or(by_load);
     // Adding a droplet is more urgent than replacing a failing one, unless there is no room.
     let can_replace = by_load.action != ScalingAction::Up
         || policy.free_places(observation.highest_clone_price(spec), 0, observation).0 == 0;
@@ -118,6 +127,28 @@ fn recommend(
         Some(reason) => Recommendation { action: ScalingAction::Down, desired: current, reason },
         None => by_load,
     }
+}
+
+/// What the fast path asks for, if that is more.
+fn recommend_by_surge(other: &Recommendation, observation: &Observation, policy: &Policy) -> Option<Recommendation> {
+    let live = observation
+        .live
+        .as_ref()
+        .filter(|_| policy.fast_path && !matches!(other.reason, Reason::AboveMaximum { .. }))?;
+    let surge = Surge::find(live, observation.serving().count())?;
+    let is_more = surge.droplets > other.desired.max(available_count(observation));
+    is_more.then_some(Recommendation {
+        action: ScalingAction::Up,
+        desired: surge.droplets,
+        reason: Reason::Surge { surge },
+    })
+}
+
+/// Returns how long new clones stay because of the fast path. The API's samples show a surge minutes after the clones were added.
+fn surge_hold(observation: &Observation, policy: &Policy) -> Option<Duration> {
+    let clones = observation.serving().filter(|member| policy.fast_path && member.role == Role::Clone);
+    let age = clones.map(|clone| elapsed(clone.droplet.created_at, observation.at)).min()?;
+    policy.paced(SURGE_HOLD).checked_sub(age)
 }
 
 /// What limits and targets ask for. Several droplets can be added or removed at once.
@@ -231,6 +262,9 @@ fn explain_missing_data(
     policy: &Policy,
 ) -> Reason {
     let now = observation.at;
+    if let Some(reason) = explain_own_metrics(&metrics, observation, policy) {
+        return reason;
+    }
     let (window, silence) = (spec.timing.metrics_window, spec.timing.metrics_silent);
     let lacks_data = |member: &&Member| {
         let mut of_droplets = metrics.iter().filter(|metric| metric.scope() == Scope::Droplet);
@@ -250,6 +284,19 @@ fn explain_missing_data(
         Some(until) => Reason::WaitingForSamples { metrics, until },
         None => Reason::Unknown { metrics, droplets: droplets.iter().map(|m| m.droplet.name.clone()).collect() },
     }
+}
+
+/// Explains the user's metrics among those that lack data: a source has failed, or has not been read for long enough.
+fn explain_own_metrics(metrics: &[Metric], observation: &Observation, policy: &Policy) -> Option<Reason> {
+    let metrics: Vec<Metric> = metrics.iter().copied().filter(|metric| metric.own_kind().is_some()).collect();
+    let known_at = |metric: &Metric| target::calm_known_at(&observation.history, *metric, policy);
+    let times: Option<Vec<Timestamp>> = metrics.iter().map(known_at).collect();
+    let has_failed = observation.problems.iter().any(|problem| matches!(problem, Problem::OwnMetric { .. }));
+    Some(match times.filter(|_| !has_failed) {
+        Some(times) => Reason::WaitingForSamples { until: times.into_iter().max()?, metrics },
+        None if metrics.is_empty() => return None,
+        None => Reason::Unknown { metrics, droplets: Vec::new() },
+    })
 }
 
 /// What prevents any automatic operation.
@@ -319,6 +366,9 @@ fn refusals_down(
     }
     let failure = clone.map_or_else(|| observation.mass_failure(), |c| observation.mass_failure_without(c.droplet.id));
     found.extend(failure.map(Refusal::MassFailure));
+    found.extend(Refusal::of_drains(observation, spec));
+    let hold = surge_hold(observation, policy).filter(|_| matches!(reason, Reason::Calm | Reason::Target { .. }));
+    let is_longer = |hold: &Duration| Some(*hold) > observation.cooldown(policy.scaling_interval);
     if *reason == Reason::Calm && clone.is_some_and(Member::serves) {
         let metrics = metrics_where(rules, |rule| rule.projected.is_some_and(|p| p.too_busy));
         if !metrics.is_empty() {
@@ -326,5 +376,9 @@ fn refusals_down(
         }
     }
     found.extend(refusals(observation, spec, policy));
+    if let Some(remaining) = hold.filter(is_longer) {
+        found.retain(|refusal| !matches!(refusal, Refusal::Cooldown { .. }));
+        found.push(Refusal::Cooldown { remaining });
+    }
     found
 }

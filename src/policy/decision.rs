@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::refusal::{in_seconds, titles};
-use super::{Forecast, Refusal};
+use super::{Forecast, Refusal, Surge};
 use crate::cluster::{
     Busy, DropletId, Metric, Problem, RecordedReason, Unit, elapsed, format_duration, format_time_left, plural,
     short_list,
@@ -232,6 +232,11 @@ pub enum Reason {
         /// How many, and when.
         forecast: Forecast,
     },
+    /// Live samples show that the CPUs are full.
+    Surge {
+        /// What they ask for.
+        surge: Surge,
+    },
     /// Fewer droplets are serving than the minimum.
     BelowMinimum {
         /// The minimum.
@@ -334,6 +339,7 @@ impl Decision {
                 )
             }
             Reason::Calm => RecordedReason::word("calm"),
+            Reason::Surge { .. } => RecordedReason::word("surge"),
             Reason::Forecast { .. } => RecordedReason::word("forecast"),
             Reason::BelowMinimum { .. } => RecordedReason::word("minimum"),
             Reason::AboveMaximum { .. } => RecordedReason::word("maximum"),
@@ -362,6 +368,7 @@ impl Decision {
             Reason::NotAllCalm { others, .. } => explain(others, &|rule| rule.explain_not_calm(&format)),
             Reason::Target { need } => need.explain(self),
             Reason::Forecast { forecast } => forecast.to_string(),
+            Reason::Surge { surge } => surge.to_string(),
             Reason::BelowMinimum { min } => format!("fewer droplets are serving than the minimum of {min}"),
             Reason::AboveMaximum { max } => format!("there are more droplets than the maximum of {max}"),
             Reason::Unhealthy { name, failing_for, .. } => {
@@ -376,7 +383,7 @@ impl Decision {
                 format!("waiting up to {left} for new samples of {}", titles(metrics))
             }
             Reason::NoThresholds => "no thresholds are set".to_owned(),
-            Reason::NoneServing => "no droplet is serving behind the load balancer".to_owned(),
+            Reason::NoneServing => "no droplet is serving".to_owned(),
             Reason::NoLoadBalancer { problem } => problem.to_string(),
         };
         // Only the droplets in a sample should have data.
@@ -395,6 +402,7 @@ impl fmt::Display for Decision {
                 Reason::Target { need } if ![need.droplets, self.current].contains(&self.desired) => {
                     format!(" to {}", self.desired)
                 }
+                Reason::Surge { surge } if surge.droplets != self.desired => format!(" to {}", self.desired),
                 _ => String::new(),
             };
             return write!(f, "{}{count}: {}", self.action, self.why());

@@ -30,7 +30,7 @@ pub(super) fn compare_with_thresholds(metric: Metric, observation: &Observation,
             let estimate = Estimate::from_sample(&values, if read.len() < population { population } else { 0 });
             (estimate, readings.iter().map(|r| r.at).min(), readings.len(), read.len())
         }
-        Scope::LoadBalancer => {
+        Scope::LoadBalancer | Scope::Own => {
             let reading = observation.cluster_readings.get(&metric).filter(|r| r.age(now) <= policy.stale_after);
             let known = if reading.is_some() { population } else { 0 };
             (reading.map(|r| Estimate::exact(r.value)), reading.map(|r| r.at), known, population)

@@ -9,6 +9,7 @@ mod limits;
 mod refusal;
 mod schedule;
 mod stepwise;
+mod surge;
 pub mod target;
 mod thresholds;
 
@@ -17,6 +18,7 @@ pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote}
 pub use forecast::{FORECAST_RANGE, Forecast, forecast};
 pub use refusal::{NotChanged, NotReleased, NotRemovable, Refusal};
 pub use schedule::{Limits, Schedule, ScheduleEntry, SchedulePeriod};
+pub use surge::Surge;
 pub use thresholds::{ForecastMode, Policy, ReleasePolicy, ScalingMode, Thresholds};
 
 #[doc(hidden)]

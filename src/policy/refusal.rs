@@ -6,8 +6,8 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 use crate::cluster::{
-    FailureClass, Lock, MassFailure, Metric, Problem, SERVING, elapsed, format_time_left, plural, seconds_left,
-    short_list,
+    ClusterSpec, FailureClass, Lock, MassFailure, Metric, Observation, Problem, SERVING, elapsed, format_time_left,
+    plural, seconds_left, short_list,
 };
 
 /// The reason why an operation is not started, or ended early on purpose.
@@ -168,6 +168,18 @@ pub enum Refusal {
         /// The minimum.
         min: usize,
     },
+    /// Nothing tells when a clone has finished its jobs.
+    #[error("without `clone.drain`, removing a clone could interrupt its jobs: set it in the configuration")]
+    NoDrainCommand,
+    /// The removal of these clones needs a person.
+    #[error(
+        "removals have stopped, because {} did not drain: see `dropscale doctor`",
+        short_list(droplets, String::clone)
+    )]
+    DrainStuck {
+        /// Their names.
+        droplets: Vec<String>,
+    },
     /// The base droplet alone would serve another version.
     #[error("one clone stays, because the base droplet runs another version")]
     LastOfVersion,
@@ -309,6 +321,17 @@ impl Refusal {
     #[must_use]
     pub fn from_flags(read_only: bool, dry_run: bool) -> Option<Self> {
         if dry_run { Some(Self::DryRun) } else { read_only.then_some(Self::ReadOnly) }
+    }
+
+    /// Returns why no clone may be removed without a person's request.
+    pub(crate) fn of_drains(observation: &Observation, spec: &ClusterSpec) -> Option<Self> {
+        let stuck = observation.finishing().filter(|member| observation.stuck_drain(member, spec).is_some());
+        let droplets: Vec<String> = stuck.map(|member| member.droplet.name.clone()).collect();
+        if droplets.is_empty() {
+            spec.lacks_drain().then_some(Self::NoDrainCommand)
+        } else {
+            Some(Self::DrainStuck { droplets })
+        }
     }
 
     /// The refusal while another controller holds this lock.

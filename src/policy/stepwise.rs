@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::{Need, Policy};
-use crate::cluster::{LoadSample, Metric, elapsed};
+use crate::cluster::{LoadSample, Metric, OwnKind, elapsed};
 
 /// An added droplet has helped if the metric fell by at least this share.
 const HELPED: f64 = 0.05;
@@ -12,17 +12,17 @@ const HELPED: f64 = 0.05;
 /// The metric must be below this share of its target before a droplet is removed because of it.
 const CALM: f64 = 0.5;
 
-/// How many samples before and after a change are compared.
-const COMPARED_SAMPLES: usize = 3;
+/// The periods before and after a change that are compared.
+const COMPARED: Duration = Duration::from_secs(6 * 60);
 
 /// Returns the value below which a metric must stay until a droplet is removed because of it.
 pub(super) fn calm_below(metric: Metric, target: f64) -> Option<f64> {
-    (metric == Metric::ResponseTime).then_some(target * CALM)
+    (applies_to(metric) && metric != Metric::Memory).then_some(target * CALM)
 }
 
 /// Returns true for metrics that more droplets may not improve.
 pub(super) fn applies_to(metric: Metric) -> bool {
-    matches!(metric, Metric::Memory | Metric::ResponseTime)
+    matches!(metric, Metric::Memory | Metric::ResponseTime) || metric.own_kind() == Some(OwnKind::Latency)
 }
 
 /// Calculates what a metric needs, given the number of droplets that serve or soon will.
@@ -42,7 +42,7 @@ pub(super) fn need(
             .all(|sample| sample.values.get(&metric).is_some_and(|e| e.value - e.margin > target));
     let is_calm = during(policy.stabilization_down)
         .all(|sample| sample.values.get(&metric).is_some_and(|e| e.value + e.margin < target * CALM));
-    let droplets = match last_addition(&known, metric, target) {
+    let droplets = match last_addition(&known, metric, target, policy.paced(COMPARED)) {
         Addition::None | Addition::Helped if is_busy => current + 1,
         // Zero means that the metric does not matter for the number of droplets.
         Addition::Useless if is_busy => 0,
@@ -75,7 +75,7 @@ enum Addition {
     Useless,
 }
 
-fn last_addition(samples: &[&LoadSample], metric: Metric, target: f64) -> Addition {
+fn last_addition(samples: &[&LoadSample], metric: Metric, target: f64, compared: Duration) -> Addition {
     let has_grown = |i: &usize| samples[*i].serving > samples[i - 1].serving + 0.01;
     let Some(end) = (1..samples.len()).rfind(has_grown) else { return Addition::None };
     let start = (1..=end).rev().take_while(has_grown).last().unwrap_or(end);
@@ -84,13 +84,18 @@ fn last_addition(samples: &[&LoadSample], metric: Metric, target: f64) -> Additi
         let (sum, count) = values.fold((0.0, 0.0), |(sum, count), value| (sum + value, count + 1.0));
         sum / count
     };
-    let before = mean(&samples[start.saturating_sub(COMPARED_SAMPLES)..start]);
+    let first = samples.partition_point(|sample| elapsed(sample.at, samples[start - 1].at) >= compared);
+    let before = mean(&samples[first..start]);
     let after = &samples[end + 1..];
     match after {
         [] => Addition::Pending,
         // It says nothing about a problem that started later.
         _ if samples[start - 1..].chunks(1).any(|sample| mean(sample) <= target) => Addition::None,
-        _ if mean(&after[..after.len().min(COMPARED_SAMPLES)]) <= before * (1.0 - HELPED) => Addition::Helped,
+        _ if mean(&after[..after.partition_point(|sample| elapsed(after[0].at, sample.at) < compared)])
+            <= before * (1.0 - HELPED) =>
+        {
+            Addition::Helped
+        }
         _ => Addition::Useless,
     }
 }

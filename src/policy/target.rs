@@ -9,16 +9,19 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{ForecastMode, Need, Policy, forecast, stepwise};
-use crate::cluster::{LoadSample, Metric, Observation, elapsed};
+use crate::cluster::{LoadSample, Metric, Observation, OwnKind, elapsed};
 
-/// How many steps of the API's metrics decisions are based on: 90 minutes.
+/// The period that decisions are based on.
+const LOOKBACK: Duration = Duration::from_secs(90 * 60);
+
+/// How many steps of the API's metrics have to be fetched for that.
 pub const LOOKBACK_STEPS: u32 = 45;
 
-/// The steps over which changes are compared: 64 minutes, so that they always contain a job that runs every hour.
-const CHANGE_STEPS: u32 = 32;
+/// The period over which changes are compared. It always contains a job that runs every hour.
+const CHANGE_WINDOW: Duration = Duration::from_secs(64 * 60);
 
-/// The steps from the middle of a sample until a droplet that was added because of it can serve: 4 minutes.
-const REACTION_STEPS: u32 = 2;
+/// The time from the middle of a sample until a droplet that was added because of it can serve.
+const REACTION_TIME: Duration = Duration::from_secs(4 * 60);
 
 /// A peak exceeds the load by this many times its usual change within the reaction time.
 const PEAK_CHANGES: f64 = 3.0;
@@ -47,7 +50,7 @@ pub struct TargetRecommendation {
 #[must_use]
 pub fn recommend(observation: &Observation, current: usize, policy: &Policy) -> TargetRecommendation {
     let (history, now) = (&observation.history, observation.at);
-    let lookback = policy.metrics_step * LOOKBACK_STEPS;
+    let lookback = policy.paced(LOOKBACK);
     let start = history.partition_point(|sample| elapsed(sample.at, now) > lookback);
     let history = &history[start..];
     let mut needs = Vec::new();
@@ -56,12 +59,15 @@ pub fn recommend(observation: &Observation, current: usize, policy: &Policy) -> 
         let need = if stepwise::applies_to(metric) {
             stepwise::need(history, metric, target, current, policy)
         } else {
-            let is_full = policy.forecast == ForecastMode::Full;
+            let is_full = policy.forecast == ForecastMode::Full && metric.own_kind().is_none();
             let forecast = is_full.then(|| forecast(observation, metric, target, current, policy)).flatten();
             need(history, metric, target, policy).map(|need| need.with_forecast(forecast, current))
         };
         let need = need.filter(|need| elapsed(need.at, now) <= policy.stale_after);
-        if metric != Metric::Memory && need.as_ref().is_none_or(|need| !need.is_complete) {
+        let is_early = |need: &Need| {
+            need.recent < current && calm_known_at(history, metric, policy).is_some_and(|at| at > need.at)
+        };
+        if metric != Metric::Memory && need.as_ref().is_none_or(|need| !need.is_complete || is_early(need)) {
             unknown.push(metric);
         }
         needs.extend(need);
@@ -74,6 +80,14 @@ pub fn recommend(observation: &Observation, current: usize, policy: &Policy) -> 
         std::cmp::Reverse(if up > current { (need.droplets, 0) } else { (need.recent, need.droplets) })
     });
     TargetRecommendation { desired, needs, unknown }
+}
+
+/// Returns when the samples of a user's metric cover `scale_down_after`. Unlike the API, its source may not know the past.
+pub(super) fn calm_known_at(history: &[LoadSample], metric: Metric, policy: &Policy) -> Option<Timestamp> {
+    metric.own_kind()?;
+    let first = history.iter().find(|sample| sample.values.contains_key(&metric))?;
+    // Older samples are not kept.
+    first.at.checked_add(policy.stabilization_down.min(policy.paced(CHANGE_WINDOW))).ok()
 }
 
 /// Returns how many droplets would have kept a metric at its target. `None` without a target, or if more droplets may not help.
@@ -111,21 +125,23 @@ struct PastLoad {
     /// How much each load differs from the one before the reaction time, if that is known.
     changes: Vec<Option<f64>>,
     target: f64,
-    step: Duration,
+    change_window: Duration,
 }
 
 impl PastLoad {
     fn new(history: &[LoadSample], metric: Metric, target: f64, policy: &Policy) -> Self {
         let loads: Vec<Load> = history.iter().filter_map(|sample| load(sample, metric)).collect();
-        let reaction_time = policy.metrics_step * REACTION_STEPS;
+        let reaction_time = policy.paced(REACTION_TIME);
         let change = |load: &Load| {
             let earlier = loads.partition_point(|other| elapsed(other.at, load.at) >= reaction_time).checked_sub(1)?;
             let before = &loads[earlier];
             // After a gap, nothing is known about the change within the reaction time.
             (elapsed(before.at, load.at) < reaction_time * 2).then_some(load.total - before.total)
         };
-        let changes = loads.iter().map(change).collect();
-        Self { loads, changes, target, step: policy.metrics_step }
+        // A queue is the room for peaks itself.
+        let is_queue = metric.own_kind() == Some(OwnKind::Total);
+        let changes = loads.iter().map(|load| change(load).filter(|_| !is_queue)).collect();
+        Self { loads, changes, target, change_window: policy.paced(CHANGE_WINDOW) }
     }
 
     /// The number of droplets needed after each step that ended since `start`, and the end of the step.
@@ -143,7 +159,7 @@ impl PastLoad {
     /// The root mean square of the changes within the reaction time, up to the load with this index.
     fn usual_change(&self, last: usize) -> f64 {
         let at = self.loads[last].at;
-        let first = self.loads.partition_point(|load| elapsed(load.at, at) >= self.step * CHANGE_STEPS);
+        let first = self.loads.partition_point(|load| elapsed(load.at, at) >= self.change_window);
         let changes = self.changes[first..=last].iter().flatten();
         let (sum, count) = changes.fold((0.0, 0.0), |(sum, count), change| (sum + change * change, count + 1.0));
         f64::sqrt(sum / f64::max(count, 1.0))

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::Schedule;
-use crate::cluster::{Group, Metric, Timing};
+use crate::cluster::{Group, Metric, MetricOrigin, Timing};
 
 /// The thresholds of metrics. A metric without an entry is ignored.
 pub type Thresholds = BTreeMap<Metric, f64>;
@@ -56,6 +56,10 @@ pub struct Policy {
     pub scaling_interval: Duration,
     /// The mean of each metric that scaling aims for. If there are any, the thresholds are ignored.
     pub targets: Thresholds,
+    /// The sources of the user's own metrics. Each of them has a target.
+    pub own_metrics: BTreeMap<Metric, MetricOrigin>,
+    /// Whether live samples add droplets as soon as the CPUs are full.
+    pub fast_path: bool,
     /// More droplets must be needed for this long before any are added.
     pub stabilization_up: Duration,
     /// Fewer droplets must be needed for this long before any are removed.
@@ -127,6 +131,8 @@ impl Default for Policy {
             mode: ScalingMode::Auto,
             scaling_interval: Duration::from_secs(120),
             targets: Thresholds::new(),
+            own_metrics: BTreeMap::new(),
+            fast_path: false,
             stabilization_up: Duration::ZERO,
             stabilization_down: Duration::from_secs(600),
             max_step: None,
@@ -160,11 +166,18 @@ impl Policy {
         }
     }
 
+    /// Adapts a window of the rule to a cloud with another pace than DigitalOcean's, such as that of the demo.
+    pub(super) fn paced(&self, window: Duration) -> Duration {
+        let (step, usual) = (self.metrics_step.as_millis(), Timing::default().metrics_step.as_millis());
+        Duration::from_millis(u64::try_from(window.as_millis() * step / usual).unwrap_or(u64::MAX))
+    }
+
     /// The metrics that decisions depend on: those with a target, or else those with a threshold.
     pub fn metrics(&self) -> impl Iterator<Item = Metric> {
         let has_threshold = |m: &Metric| self.scale_up.contains_key(m) || self.scale_down.contains_key(m);
         Metric::ALL
             .into_iter()
+            .chain(self.own_metrics.keys().copied())
             .filter(move |m| if self.targets.is_empty() { has_threshold(m) } else { self.targets.contains_key(m) })
     }
 }

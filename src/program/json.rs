@@ -94,8 +94,11 @@ pub fn status(StatusValues { evaluation, spec, policy, usage, command_flags }: S
         document["text"] = command_flags.complete(&finding.text()).into();
         document
     };
-    let means: BTreeMap<Metric, (Reading, usize)> =
-        Metric::ALL.into_iter().filter_map(|metric| Some((metric, observation.cluster_reading(metric)?))).collect();
+    let means: BTreeMap<Metric, (Reading, usize)> = Metric::ALL
+        .into_iter()
+        .chain(observation.cluster_readings.keys().copied().filter(|metric| metric.own_kind().is_some()))
+        .filter_map(|metric| Some((metric, observation.cluster_reading(metric)?)))
+        .collect();
     // As in `scale.go`: valid if all droplets are, and the cluster is not cooling down.
     let serving = observation.serving().count();
     let is_complete = SCALE_GO_METRICS.iter().all(|(metric, _)| means.get(metric).is_none_or(|(_, n)| *n == serving));

@@ -148,6 +148,7 @@ impl NextStep {
             Self::Do(StepAction::Remove(ids) | StepAction::Discard(ids)) | Self::Wait(Waiting::Removal(ids)) => {
                 format!("Removing {}", names(ids))
             }
+            Self::Wait(Waiting::Jobs(ids)) => format!("Waiting for the jobs on {}", names(ids)),
             Self::Do(StepAction::Keep(ids)) => format!("Keeping {}", names(ids)),
             Self::Do(StepAction::RetireBase) => format!("Taking {base} out of the load balancer"),
             Self::Do(StepAction::ReturnBase) => format!("Putting {base} back behind the load balancer"),

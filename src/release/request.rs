@@ -164,7 +164,10 @@ impl Deployment {
         spec: &ClusterSpec,
         policy: &Policy,
     ) -> Result<ReleaseStart, Refusal> {
-        observation.require_base(spec).and(observation.require_load_balancer(spec))?;
+        observation.require_base(spec).and(observation.require_intake(spec))?;
+        if spec.lacks_drain() {
+            return Err(Refusal::NoDrainCommand);
+        }
         observation.require_known_tags()?;
         let running = Rollout::running(observation, spec, policy);
         if let Some(running) = &running {

@@ -140,6 +140,9 @@ impl<'a> Rollout<'a> {
 
     /// Refuses if the base droplet could only leave the load balancer by losing the cluster's tag.
     pub fn check_base_can_leave(&self) -> Result<(), Refusal> {
+        if self.record.retires_base && !self.spec.has_load_balancer() {
+            return Err(Problem::WithoutLoadBalancer.into());
+        }
         if !self.record.retires_base || !self.observation.leaves_by_tag(self.spec) {
             return Ok(());
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::rollout::is_removable;
-use super::verdict::{Evidence, check_health};
+use super::verdict::Evidence;
 use super::{Blockage, Rollout, is_replaceable};
 use crate::cluster::{
     Backoff, ClusterSpec, DropletId, FailureClass, Member, Nonce, Observation, RETIRED_TAG, ReleaseFailure,
@@ -76,6 +76,8 @@ pub enum Waiting {
     Start(Vec<DropletId>),
     /// These droplets are being removed.
     Removal(Vec<DropletId>),
+    /// These droplets are finishing their jobs.
+    Jobs(Vec<DropletId>),
     /// The new droplets have not served long enough.
     Verdict,
     /// More samples, because the last ones may be worse than before.
@@ -93,7 +95,7 @@ pub(crate) fn next_step(
     if observation.releasing.is_none() && !must_restore {
         return NextStep::Ended;
     }
-    let parts = observation.require_base(spec).and(observation.require_load_balancer(spec));
+    let parts = observation.require_base(spec).and(observation.require_intake(spec));
     if let Err(problem) = parts.and(observation.require_known_tags()) {
         return NextStep::Blocked(Refusal::from(problem).into());
     }
@@ -136,7 +138,29 @@ impl Rollout<'_> {
     /// The next step, without regard to pauses and other operations.
     pub(super) fn step(&self) -> NextStep {
         let step = self.choose_step().and_then(|step| self.check_backoff(&step).map(|()| step));
-        step.unwrap_or_else(|refusal| NextStep::Blocked(self.blockage(refusal)))
+        self.wait_for_jobs(&step)
+            .unwrap_or_else(|| step.unwrap_or_else(|refusal| NextStep::Blocked(self.blockage(refusal))))
+    }
+
+    /// Returns what takes the place of a step because of clones that finish their jobs. They occupy room, and may run the old version.
+    fn wait_for_jobs(&self, step: &Result<NextStep, Refusal>) -> Option<NextStep> {
+        let refusal = Refusal::of_drains(self.observation, self.spec);
+        let finishing = self.observation.finishing();
+        let awaited = match step {
+            Ok(NextStep::Do(StepAction::Finish)) => ids(finishing.filter(|clone| self.is_outdated(clone))),
+            Err(Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } | Refusal::DropletLimit { .. }) => {
+                ids(finishing)
+            }
+            // A bad version is withdrawn wherever the command works.
+            Ok(NextStep::Do(StepAction::Add { .. } | StepAction::Remove(_) | StepAction::Discard(_))) => {
+                let refusal = refusal.filter(|refusal| *refusal == Refusal::NoDrainCommand || !self.is_going_back());
+                return refusal.map(|refusal| NextStep::Blocked(refusal.into()));
+            }
+            _ => return None,
+        };
+        (!awaited.is_empty()).then(|| {
+            refusal.map_or(NextStep::Wait(Waiting::Jobs(awaited)), |refusal| NextStep::Blocked(refusal.into()))
+        })
     }
 
     fn choose_step(&self) -> Result<NextStep, Refusal> {
@@ -197,7 +221,7 @@ impl Rollout<'_> {
                 Some(_) => self.hand_over(new),
             };
         }
-        let health = |new: &Member| check_health(new, true, self.observation).map(|health| health.is_ok());
+        let health = |new: &Member| self.check_health(new, true).map(|health| health.is_ok());
         let those = |wanted| new.iter().copied().filter(|new| health(new) == Some(wanted)).collect::<Vec<_>>();
         match (those(true), those(false)) {
             (healthy, _) if !healthy.is_empty() => self.hand_over(&healthy),

@@ -46,22 +46,6 @@ pub fn differences(observation: &Observation) -> Vec<String> {
     found
 }
 
-/// Returns whether a new droplet is healthy, or `None` as long as that is unknown.
-pub(super) fn check_health(
-    new: &Member,
-    is_proven: bool,
-    observation: &Observation,
-) -> Option<Result<(), ReleaseFailure>> {
-    let name = new.droplet.name.clone();
-    let is_late = elapsed(new.droplet.created_at, observation.at).as_secs() > LONGEST_TRIAL_S;
-    match new.health {
-        _ if !new.is_in_rotation() => Some(Err(ReleaseFailure::Stopped { name })),
-        Health::Unhealthy => Some(Err(ReleaseFailure::Unhealthy { name })),
-        Health::Healthy if is_proven => Some(Ok(())),
-        _ => is_late.then_some(Err(ReleaseFailure::HealthUnknown { name })),
-    }
-}
-
 /// Returns how many health checks in a row a new droplet has passed.
 pub(super) fn passed_checks(new: &Member, observation: &Observation) -> usize {
     observation.trial.as_ref().and_then(|trial| trial.passed_checks.get(&new.droplet.id)).copied().unwrap_or_default()
@@ -75,6 +59,20 @@ pub(super) enum Evidence {
 }
 
 impl Rollout<'_> {
+    /// Returns whether a new droplet is healthy, or `None` as long as that is unknown.
+    pub(super) fn check_health(&self, new: &Member, is_proven: bool) -> Option<Result<(), ReleaseFailure>> {
+        let name = new.droplet.name.clone();
+        let is_late = elapsed(new.droplet.created_at, self.observation.at).as_secs() > LONGEST_TRIAL_S;
+        let has_no_check = !self.spec.has_load_balancer() && self.spec.clone.check.is_empty();
+        match new.health {
+            _ if !new.is_in_rotation() => Some(Err(ReleaseFailure::Stopped { name })),
+            Health::Unhealthy => Some(Err(ReleaseFailure::Unhealthy { name })),
+            Health::Healthy if is_proven => Some(Ok(())),
+            Health::Unknown if is_proven && has_no_check => Some(Ok(())),
+            _ => is_late.then_some(Err(ReleaseFailure::HealthUnknown { name })),
+        }
+    }
+
     /// Three bad samples in a row speak against a version. If they are only worse together, it is in doubt, but not for ever.
     pub(super) fn evidence(&self) -> Evidence {
         let Some(trial) = self.observation.trial.as_ref().filter(|_| self.is_judged()) else { return Evidence::Fine };
@@ -98,7 +96,7 @@ impl Rollout<'_> {
         let observation = self.observation;
         // Checks that could not be read say nothing about the droplet.
         let is_proven = |new: &Member| observation.trial.is_none() || passed_checks(new, observation) >= CHECKS;
-        let health: Vec<_> = new.iter().map(|new| check_health(new, is_proven(new), observation)).collect();
+        let health: Vec<_> = new.iter().map(|new| self.check_health(new, is_proven(new))).collect();
         if let Some(failure) = health.iter().find_map(|health| health.clone()?.err()) {
             return Some(Verdict::Fails(failure));
         }
@@ -129,7 +127,9 @@ impl Rollout<'_> {
 
     fn unchecked(&self, requests: f64) -> Option<Unchecked> {
         let limits = &self.policy.release;
-        if self.observation.load_balancer.as_ref().is_some_and(|balancer| !balancer.forwards_http) {
+        if !self.spec.has_load_balancer() {
+            Some(Unchecked::NoLoadBalancer)
+        } else if self.observation.load_balancer.as_ref().is_some_and(|balancer| !balancer.forwards_http) {
             Some(Unchecked::NoHttp)
         } else if limits.error_rise.is_none() {
             Some(Unchecked::Off)

@@ -8,10 +8,7 @@ use super::result::Stop;
 use super::work::DropletWork;
 use crate::cloud::Cloud;
 use crate::cluster::{Droplet, FailureClass, format_duration};
-use crate::hook;
-
-/// How long one run may take.
-const LONGEST_RUN: Duration = Duration::from_secs(30);
+use crate::observe::call_for;
 
 /// The pause between two runs.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -26,7 +23,9 @@ impl<C: Cloud> DropletWork<'_, C> {
         let deadline = Instant::now() + spec.timing.health;
         loop {
             self.check_lock().await?;
-            let Err(error) = hook::run(&spec.clone.check, variables(droplet), LONGEST_RUN).await else { return Ok(()) };
+            let Err(error) = self.run.cloud.hooks().run(call_for(droplet, &spec.clone.check)).await else {
+                return Ok(());
+            };
             if Instant::now() + PAUSE >= deadline {
                 let (name, time) = (&droplet.name, format_duration(spec.timing.health));
                 let text = format!("{name} did not pass {program} within {time} ({error})");
@@ -35,20 +34,4 @@ impl<C: Cloud> DropletWork<'_, C> {
             sleep(PAUSE).await;
         }
     }
-}
-
-/// The variables that the check gets.
-fn variables(droplet: &Droplet) -> [(&'static str, String); 5] {
-    let address = |is_public| {
-        let found = droplet.addresses.iter().find(|address| address.public == is_public);
-        found.map_or_else(String::new, |address| address.ip.clone())
-    };
-    let image = droplet.image.as_ref().map_or_else(String::new, |image| image.name.clone());
-    [
-        ("DROPSCALE_DROPLET", droplet.name.clone()),
-        ("DROPSCALE_DROPLET_ID", droplet.id.to_string()),
-        ("DROPSCALE_PUBLIC_IP", address(true)),
-        ("DROPSCALE_PRIVATE_IP", address(false)),
-        ("DROPSCALE_SNAPSHOT", image),
-    ]
 }

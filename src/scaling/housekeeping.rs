@@ -5,8 +5,8 @@ use jiff::Timestamp;
 
 use crate::cloud::{Cloud, CloudError, TagSummary};
 use crate::cluster::{
-    Backoff, ClusterSpec, Lock, Marker, Observation, OperationTag, Pause, Presence, ScalingRecord, TemporaryLimits,
-    elapsed, parse_releasing, parse_replaces,
+    Backoff, ClusterSpec, DRAIN_FAILED_TAG, Lock, Marker, Observation, OperationTag, Pause, Presence, ScalingRecord,
+    TemporaryLimits, elapsed, parse_releasing, parse_replaces,
 };
 use crate::policy::Policy;
 
@@ -56,7 +56,9 @@ pub fn has_recent_unused_tags(all: &[TagSummary], spec: &ClusterSpec) -> bool {
 
 /// Returns when a tag of an operation was written.
 fn written_at(tag: &str, prefix: &str) -> Option<Timestamp> {
-    let operation = OperationTag::parse_pending(tag).or_else(|| OperationTag::parse_draining(tag));
+    let operation = OperationTag::parse_pending(tag)
+        .or_else(|| OperationTag::parse_draining(tag))
+        .or_else(|| OperationTag::parse_finishing(tag));
     operation
         .map(|operation| operation.at)
         .or_else(|| Lock::parse(prefix, tag).map(|lock| lock.at))
@@ -79,6 +81,7 @@ pub fn unused_tags(all: &[TagSummary], spec: &ClusterSpec, policy: &Policy, now:
             .or_else(|| Pause::parse(prefix, tag).map(|pause| pause.until));
         ended_at.is_some_and(|at| elapsed(at, now) > longest)
             || Marker::parse(prefix, tag).is_some_and(|marker| marker.is_in_future(now))
+            || tag == DRAIN_FAILED_TAG
     };
     let unused = all.iter().filter(|tag| tag.droplets == 0 && is_unused(&tag.name)).map(|tag| tag.name.clone());
     let log = ScalingRecord::parse_all(prefix, all.iter().map(|tag| tag.name.as_str()));

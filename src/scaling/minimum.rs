@@ -47,7 +47,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         // Lists are updated late, so the load balancer's own list counts as well.
         let is_listed = balancer.is_some_and(|balancer| balancer.has(droplet.id));
         let is_young = elapsed(droplet.created_at, observation.at) <= self.run.spec.timing.boot;
-        if member.health == Health::Unhealthy {
+        if member.health == Health::Unhealthy || droplet.finishing().is_some() {
             return false;
         }
         match (droplet.status, balancer.map(|balancer| &balancer.membership)) {

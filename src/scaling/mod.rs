@@ -4,13 +4,14 @@
 //! An [`Operation`] is what is wanted, by whom and why. `operations` has a file for each kind, with everything that is special about
 //! it. `scaler` runs an operation, `run` is what the work on its droplets shares, and `work` the work on one of them, with common steps
 //! in `start`, `creation` and `traffic`. `lease` is the lock on the cluster, `progress` what is reported meanwhile, and `result` sums up
-//! the results. `removal` takes a clone away, and `minimum` checks that it can be spared. `adopt` takes over droplets that dropscale did not create.
+//! the results. `removal` takes a clone away, `jobs` lets it finish its work first, and `minimum` checks that it can be spared. `adopt` takes over droplets that dropscale did not create.
 
 mod adopt;
 mod batch;
 mod check;
 mod creation;
 mod housekeeping;
+mod jobs;
 mod lease;
 mod leave;
 mod minimum;
@@ -29,6 +30,7 @@ mod work;
 
 pub use adopt::{AdoptError, adopt, check_adoptable, operation_tags};
 pub use housekeeping::{delete_tags, expired_tags, has_recent_unused_tags, unused_tags};
+pub(crate) use jobs::ask_if_idle;
 pub use lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
 pub(crate) use leave::{Departure, LeaveError};
 pub use operation::{Operation, OperationKind};

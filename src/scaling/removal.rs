@@ -9,7 +9,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::cloud::{Cloud, CloudError, DropletAction};
 use crate::cluster::{
-    Droplet, DropletId, DropletStatus, FailureClass, LoadBalancer, Member, Membership, Observation, elapsed,
+    ClusterSpec, Droplet, DropletId, DropletStatus, FailureClass, LoadBalancer, Member, Membership, Observation,
+    elapsed,
 };
 use crate::policy::{NotRemovable, Refusal};
 use crate::scaling::Phase;
@@ -54,6 +55,9 @@ impl<C: Cloud> DropletWork<'_, C> {
 
     /// Removes a clone. If it cannot leave the load balancer, it stays. The next one has its turn as soon as this one has left.
     pub async fn remove(&self, clone: &TaggedClone, turn: Option<AsyncMutexGuard<'_, ()>>) -> DropletResult {
+        if let Some(done) = Box::pin(self.postpone_removal(clone)).await? {
+            return Ok(done);
+        }
         self.set_remains(Some(Remains::Visible));
         if !self.run.is_recovery() {
             self.enter(Phase::Mark);
@@ -74,7 +78,7 @@ impl<C: Cloud> DropletWork<'_, C> {
                     return Ok(Done::new(&clone.name, REMOVED));
                 }
                 Err(Stop::Refused(refusal)) if refusal.needs_clone() => Stop::Refused(refusal),
-                Err(stop) => return Err(explain_unfinished(clone, stop)),
+                Err(stop) => return Err(explain_unfinished(clone, stop, &self.run.spec)),
             },
             Err(stop) => stop,
         };
@@ -96,7 +100,9 @@ impl<C: Cloud> DropletWork<'_, C> {
         if self.check_removable(clone).await?.is_none() {
             return Ok(None);
         }
-        self.enter(Phase::Detach);
+        if self.run.spec.has_load_balancer() {
+            self.enter(Phase::Detach);
+        }
         let observation = self.read_cluster().await?;
         self.check_minimum(&observation, clone.id)?;
         let balancer = observation.load_balancer.clone();
@@ -127,7 +133,9 @@ impl<C: Cloud> DropletWork<'_, C> {
     ) -> Result<(), Stop> {
         let Some(place) = place else { return Ok(()) };
         let balancer = place.balancer.as_ref();
-        self.enter(Phase::Drain);
+        if self.run.spec.has_load_balancer() {
+            self.enter(Phase::Drain);
+        }
         self.wait(self.drain_time_left(clone, &place)).await?;
         let mut detached_again = 0;
         while let Some(current) = self.find_reattached(balancer, clone).await? {
@@ -157,10 +165,17 @@ impl<C: Cloud> DropletWork<'_, C> {
         if place.had_left && self.run.is_recovery() {
             self.check_last_resort(clone, &droplet).await.inspect_err(|_| *has_detached = true)?;
         }
+        if self.must_drain(&droplet) {
+            return Err(Stop::failed(FailureClass::Changed, format!("{} may have jobs again", clone.name)));
+        }
         if droplet.status != DropletStatus::Off {
             self.shut_down(clone).await?;
         }
-        self.delete(clone, balancer).await
+        self.delete(clone, balancer).await?;
+        if let Some(operation) = droplet.finishing() {
+            self.run.attempt(self.run.cloud.delete_tag(&operation.finishing())).await;
+        }
+        Ok(())
     }
 
     /// An earlier operation may have detached the clone already, so that its connections had time to end.
@@ -240,6 +255,9 @@ impl<C: Cloud> DropletWork<'_, C> {
         if observation.member(id).is_some_and(Member::is_off) {
             return Err(Stop::failed(FailureClass::Attach, "it is off"));
         }
+        if !self.run.spec.has_load_balancer() {
+            return Ok(());
+        }
         let Some(balancer) = observation.load_balancer else {
             return Err(Stop::failed(FailureClass::Attach, "the load balancer is missing"));
         };
@@ -254,9 +272,10 @@ impl<C: Cloud> DropletWork<'_, C> {
 }
 
 /// Adds to an error what remains of a clone that has left the load balancer.
-fn explain_unfinished(clone: &TaggedClone, stop: Stop) -> Stop {
+fn explain_unfinished(clone: &TaggedClone, stop: Stop, spec: &ClusterSpec) -> Stop {
     let TaggedClone { id, name, tag, .. } = clone;
     match stop {
+_ if !spec.has_load_balancer() => stop.and(&format!("{name} (droplet {id}) is still billed. {HOW_TO_FINISH}")),
         failed @ Stop::Failed { .. } => failed.and(&format!(
             "{name} (droplet {id}) has left the load balancer and is still billed. {HOW_TO_FINISH}"
         )),

@@ -2,17 +2,36 @@
 
 use std::time::Duration;
 
+use super::Phase;
 use super::result::Stop;
 use super::work::{DropletWork, TaggedClone};
 use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{
-    Droplet, DropletId, FailureClass, Health, LoadBalancer, Membership, Observation, format_duration,
+    Droplet, DropletId, FailureClass, Health, Intake, LoadBalancer, Membership, Observation, format_duration,
 };
 
 /// After this many responses without any health, the load balancer is assumed not to report it.
 const MAX_RESPONSES_WITHOUT_HEALTH: u32 = 3;
 
 impl<C: Cloud> DropletWork<'_, C> {
+    /// Lets a new clone join the cluster, and waits until it is healthy. Returns a remark if its health is unknown.
+    pub async fn join(
+        &self,
+        intake: Intake<'_>,
+        droplet: &Droplet,
+        observation: &Observation,
+    ) -> Result<Option<String>, Stop> {
+        let Some(balancer) = intake.load_balancer() else {
+            self.enter(Phase::Health);
+            return self.run_check(droplet).await.map(|()| None);
+        };
+        self.run_check(droplet).await?;
+        self.enter(Phase::Attach);
+        self.attach(balancer, droplet).await?;
+        self.enter(Phase::Health);
+        self.wait_for_health(balancer, droplet, observation).await
+    }
+
     /// Adds a droplet to the load balancer, and waits until it is listed.
     pub async fn attach(&self, balancer: &LoadBalancer, droplet: &Droplet) -> Result<(), Stop> {
         let (id, ids) = (droplet.id, [droplet.id]);
@@ -90,6 +109,9 @@ impl<C: Cloud> DropletWork<'_, C> {
 
     /// How long the requests of a droplet may take after it has left the load balancer.
     pub fn drain_time(&self, balancer: Option<&LoadBalancer>) -> Duration {
+        if !self.run.spec.has_load_balancer() {
+            return Duration::ZERO;
+        }
         let of_balancer = balancer.and_then(|balancer| balancer.request_timeout);
         of_balancer.filter(|_| self.run.policy.drains_like_balancer).unwrap_or(self.run.spec.timing.drain)
     }

@@ -176,6 +176,15 @@ impl<C: Cloud> DropletWork<'_, C> {
     /// operation and of the cluster, and is neither protected nor the base droplet of another machine. Returns `None` if it is gone.
     pub async fn check_removable(&self, clone: &TaggedClone) -> Result<Option<Droplet>, Stop> {
         let Some(droplet) = self.read(|| self.run.cloud.droplet(clone.id)).await? else { return Ok(None) };
+        self.require_removable(&droplet, clone)?;
+        if !droplet.has_tag(&clone.tag) {
+            return Err(Refusal::NotRemovable { name: droplet.name, why: NotRemovable::Untagged }.into());
+        }
+        Ok(Some(droplet))
+    }
+
+    /// Like [`Self::check_removable`], for a clone that has no tag of the operation yet.
+    pub fn require_removable(&self, droplet: &Droplet, clone: &TaggedClone) -> Result<(), Refusal> {
         let why = if droplet.role(&self.run.spec, self.run.base()) != Role::Clone {
             NotRemovable::Disowned
         } else if droplet.tags.iter().any(|tag| self.run.spec.is_base_tag(tag)) {
@@ -184,12 +193,10 @@ impl<C: Cloud> DropletWork<'_, C> {
             NotRemovable::Protected
         } else if !droplet.has_tag(&self.run.spec.tag) && !clone.may_lack_cluster_tag {
             NotRemovable::LeftCluster
-        } else if !droplet.has_tag(&clone.tag) {
-            NotRemovable::Untagged
         } else {
-            return Ok(Some(droplet));
+            return Ok(());
         };
-        Err(Refusal::NotRemovable { name: droplet.name, why }.into())
+        Err(Refusal::NotRemovable { name: droplet.name.clone(), why })
     }
 
     /// Deletes a clone that has left this load balancer, and waits until it is gone. Load balancer and droplet are read

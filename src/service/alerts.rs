@@ -153,17 +153,20 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
     for finding in cluster.findings.iter() {
         match &finding.kind {
             FindingKind::Problem(problem)
-                if problem.is_misconfiguration() || matches!(problem, Problem::SnapshotDeleted { .. }) =>
+                if problem.is_misconfiguration()
+                    || matches!(problem, Problem::SnapshotDeleted { .. } | Problem::CheckCannotRun { .. }) =>
             {
                 add(NotifyEvent::CannotScale, None, finding.text());
             }
             FindingKind::ServerErrors { .. } => add(NotifyEvent::ServerErrors, None, finding.text()),
             FindingKind::DiskFull { .. } => add(NotifyEvent::DiskFull, finding.droplet.map(|id| id.0), finding.text()),
+            FindingKind::NotDrained(_) => add(NotifyEvent::CannotScale, finding.droplet.map(|id| id.0), finding.text()),
             FindingKind::Release(_) => add(NotifyEvent::ReleaseProblem, None, finding.text()),
             FindingKind::DetachedTogether
             | FindingKind::MassFailure(_)
             | FindingKind::Off
             | FindingKind::NeverActive
+            | FindingKind::FailsCheck
             | FindingKind::Unhealthy => {
                 add(NotifyEvent::DropletFailing, finding.droplet.map(|id| id.0), finding.text());
             }

@@ -145,6 +145,7 @@ impl<'a> Clusters<'a> {
             dry_run: session.dry_run,
             journal_writer: session.journal_writer(),
             range: Duration::ZERO,
+            live: Some(Arc::new(config.ssh.clone())),
             ..Setup::new(vec![setup], random_nonces())
         };
         let handle = worker::start(Arc::clone(&session.client), setup);

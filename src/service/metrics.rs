@@ -59,7 +59,7 @@ const ALWAYS: [Family<ClusterState>; 4] = [
 ];
 
 /// Metrics that are absent if the last data is too old.
-const CURRENT: [Family<ClusterState>; 17] = [
+const CURRENT: [Family<ClusterState>; 18] = [
     family("dropscale_droplets", "Droplets in the cluster.", |c| seen(c, |seen| seen.count() as f64)),
     family("dropscale_droplets_serving", "Droplets that serve requests.", |c| {
         seen(c, |seen| seen.serving().count() as f64)
@@ -97,6 +97,11 @@ const CURRENT: [Family<ClusterState>; 17] = [
     }),
     family("dropscale_server_error_ratio", "Responses with a status of 5xx, from 0 to 1.", |c| {
         mean(c, Metric::Errors, 0.01)
+    }),
+    family("dropscale_own_metric", "Each of your own metrics. A total is divided by the serving droplets.", |c| {
+        let readings = c.observation.iter().flat_map(|seen| &seen.cluster_readings);
+        let own = readings.filter(|(metric, _)| metric.own_kind().is_some());
+        own.map(|(metric, reading)| (vec![("metric", metric.key().to_owned())], reading.value)).collect()
     }),
     family("dropscale_disk_usage_max_ratio", "The usage of the fullest disk, from 0 to 1.", |c| {
         known(c.observation.as_ref().and_then(|seen| Some(seen.fullest_disk()?.1 / 100.0)))

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 
 use super::alerts::Notification;
 use crate::config::{Notify, Receiver, SecretUrl};
-use crate::hook;
+use crate::hook::{HookCall, Hooks, Processes};
 
 /// Notifications that wait for their first attempt. Further ones are dropped.
 const MAX_WAITING: usize = 100;
@@ -145,7 +145,9 @@ async fn send(receiver: &Receiver, notification: &Notification) -> Result<(), Se
             request(url, Some(json!({ "text": text }).to_string())).await
         }
         Receiver::Command(words) => {
-            hook::run(words, variables(notification), TIMEOUT).await.map_err(SendError::Temporary)
+            let (words, variables) = (words.clone(), variables(notification).into());
+            let result = Processes.run(HookCall { words, variables, limit: TIMEOUT, has_output: false }).await;
+            result.map(drop).map_err(|error| SendError::Temporary(error.to_string()))
         }
     }
 }

@@ -80,9 +80,7 @@ impl<'a, C: Cloud> Builder<'a, C> {
         stop: impl Future<Output = ()>,
     ) -> Result<Cluster, SetupError> {
         let base = &proposal.base;
-        if !base.has_tag(&proposal.tag) {
-            self.cloud.add_tag(&proposal.tag, base.id).await?;
-        }
+        self.tag_base(proposal).await?;
         let balancer = match &proposal.load_balancer {
             Wanted::Found(balancer) => balancer.clone(),
             Wanted::Missing(new) => {
@@ -98,14 +96,38 @@ impl<'a, C: Cloud> Builder<'a, C> {
                 Membership::ByTag(tag) => self.cloud.add_tag(tag, base.id).await?,
             }
         }
-        let snapshot = match &proposal.snapshot {
-            Wanted::Found(image) => image.clone(),
-            Wanted::Missing(name) if power_off => self.take_snapshot_while_off(base, name, stop).await?,
-            Wanted::Missing(name) => self.take_snapshot(base, name).await?,
-        };
+        let snapshot = self.find_or_take_snapshot(proposal, power_off, stop).await?;
         let load_balancer = self.wait_for_address(balancer).await?;
         let is_healthy = !is_new_member || self.wait_for_health(&load_balancer, base).await;
         Ok(Cluster { snapshot, load_balancer, is_healthy })
+    }
+
+    /// Like [`Self::build`], for a cluster without a load balancer. Returns the snapshot.
+    pub(crate) async fn build_for_jobs(
+        &self,
+        proposal: &Proposal,
+        power_off: bool,
+        stop: impl Future<Output = ()>,
+    ) -> Result<Image, SetupError> {
+        self.tag_base(proposal).await?;
+        self.find_or_take_snapshot(proposal, power_off, stop).await
+    }
+
+    async fn tag_base(&self, Proposal { base, tag, .. }: &Proposal) -> Result<(), CloudError> {
+        if base.has_tag(tag) { Ok(()) } else { self.cloud.add_tag(tag, base.id).await }
+    }
+
+    async fn find_or_take_snapshot(
+        &self,
+        proposal: &Proposal,
+        power_off: bool,
+        stop: impl Future<Output = ()>,
+    ) -> Result<Image, SetupError> {
+        match &proposal.snapshot {
+            Wanted::Found(image) => Ok(image.clone()),
+            Wanted::Missing(name) if power_off => self.take_snapshot_while_off(&proposal.base, name, stop).await,
+            Wanted::Missing(name) => self.take_snapshot(&proposal.base, name).await,
+        }
     }
 
     async fn create_load_balancer(&self, new: &NewLoadBalancer) -> Result<LoadBalancer, SetupError> {

@@ -24,6 +24,8 @@ pub struct Wishes {
     pub clone_prefix: Option<String>,
     /// The load balancer, by name or id.
     pub load_balancer: Option<String>,
+    /// Whether the cluster does without a load balancer.
+    pub is_without_load_balancer: bool,
     /// The port on which droplets answer HTTP.
     pub port: Option<u16>,
     /// The path that the health check requests.
@@ -52,8 +54,10 @@ pub struct Proposal {
     pub clone_prefix: String,
     /// The snapshot that clones are created from, or its name.
     pub snapshot: Wanted<Image, String>,
-    /// The load balancer.
+    /// The load balancer, if the cluster needs one.
     pub load_balancer: Wanted<LoadBalancer, NewLoadBalancer>,
+    /// False for droplets that fetch their own work.
+    pub needs_load_balancer: bool,
     /// The other droplets behind the load balancer, without those of Autoscale Pools.
     pub others: Vec<Droplet>,
 }
@@ -108,6 +112,16 @@ pub enum ProposalError {
         /// How many have it.
         count: usize,
     },
+    /// A cluster without a load balancer was asked for, but its base droplet gets requests.
+    #[error(
+        "{droplet} is behind the load balancer {balancer:?}. Choose another one with --droplet, or leave out --no-load-balancer"
+    )]
+    BehindBalancer {
+        /// The load balancer.
+        balancer: String,
+        /// The base droplet.
+        droplet: String,
+    },
     /// The load balancer cannot reach the base droplet.
     #[error(
         "the load balancer {balancer:?} cannot reach {droplet}, which is in another region or VPC. Choose another load balancer with \
@@ -125,6 +139,9 @@ pub enum ProposalError {
 pub fn propose(inventory: &Inventory, wishes: &Wishes, configured: &Configured) -> Result<Proposal, ProposalError> {
     let base = choose_base(inventory, wishes, configured)?;
     let balancer = find_balancer(inventory, wishes, base)?;
+    if let Some(balancer) = balancer.filter(|_| wishes.is_without_load_balancer) {
+        return Err(ProposalError::BehindBalancer { balancer: balancer.name.clone(), droplet: base.name.clone() });
+    }
     let members = balancer.map_or_else(Vec::new, |balancer| inventory.members(balancer));
     let is_other = |droplet: &&Droplet| droplet.id != base.id && !inventory.is_in_pool(droplet);
     let others: Vec<Droplet> = members.into_iter().filter(is_other).cloned().collect();
@@ -156,6 +173,7 @@ pub fn propose(inventory: &Inventory, wishes: &Wishes, configured: &Configured) 
         tag,
         snapshot,
         load_balancer,
+        needs_load_balancer: !wishes.is_without_load_balancer,
         others,
     })
 }
@@ -181,6 +199,9 @@ fn choose_base<'a>(
     let named = inventory.load_balancers.iter().find(is_named);
     narrow(&mut free, |droplet| wishes.tag.as_ref().is_some_and(|tag| droplet.has_tag(tag)));
     narrow(&mut free, |droplet| named.is_some_and(|balancer| is_member(balancer, droplet)));
+    narrow(&mut free, |droplet| {
+        wishes.is_without_load_balancer && !inventory.load_balancers.iter().any(|balancer| is_member(balancer, droplet))
+    });
     // All droplets behind a load balancer are one candidate.
     let mut candidates = Vec::new();
     for balancer in &inventory.load_balancers {

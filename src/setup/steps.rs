@@ -56,6 +56,7 @@ impl Proposal {
             steps.push(SetupStep::Tag { droplet: base, tag: &self.tag });
         }
         match &self.load_balancer {
+            _ if !self.needs_load_balancer => {}
             Wanted::Missing(new) => {
                 steps.extend((!base.has_tag(&new.tag)).then_some(SetupStep::Tag { droplet: base, tag: &new.tag }));
                 steps.push(SetupStep::CreateLoadBalancer(new));

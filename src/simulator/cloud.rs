@@ -16,6 +16,7 @@ use crate::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId,
     LoadBalancerSeries, Pool, PoolEvent, Size,
 };
+use crate::hook::{Hooks, Processes};
 
 /// The API's maximum.
 const DROPLETS_PER_PAGE: usize = 200;
@@ -30,13 +31,21 @@ pub struct SimulatedCloud {
     caller: u32,
     /// Whether tags of releases are hidden.
     is_second_release: bool,
+    hooks: Arc<dyn Hooks>,
 }
 
 impl SimulatedCloud {
     /// Returns a client with this local clock, which may differ from the world's.
     #[must_use]
     pub fn new(world: SharedWorld, clock: Arc<dyn Clock>) -> Self {
-        Self { world, clock: ServerClock::new(clock), caller: 0, is_second_release: false }
+        Self { world, clock: ServerClock::new(clock), caller: 0, is_second_release: false, hooks: Arc::new(Processes) }
+    }
+
+    /// Replaces the user's programs, which cannot run in virtual time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_hooks(self, hooks: Arc<dyn Hooks>) -> Self {
+        Self { hooks, ..self }
     }
 
     /// Sets the number that identifies the caller in [`super::Call`].
@@ -383,6 +392,10 @@ impl Cloud for SimulatedCloud {
         let (start, end) = (window.start.as_second(), window.end.as_second());
         let path = format!("/v2/monitoring/metrics/load_balancer/{series:?}?lb_id={id}");
         self.call("GET", path, |world| Ok(to_series(world.balancer_series(&id.0, series, start, end)))).await
+    }
+
+    fn hooks(&self) -> Arc<dyn Hooks> {
+        Arc::clone(&self.hooks)
     }
 
     fn clock(&self) -> &ServerClock {

@@ -285,7 +285,10 @@ impl Fixture {
             Finding::for_droplet(FindingKind::NoMetrics { silent_for }, droplet, false)
         });
         let failure = MassFailure { failing: 2, checked: 3 };
-        let mut findings = vec![Finding::for_cluster(FindingKind::MassFailure(failure))];
+        let mut findings = vec![Finding {
+            command: Some("dropscale run --on web001 -- curl -i http://localhost/".to_owned()),
+            ..Finding::for_cluster(FindingKind::MassFailure(failure))
+        }];
         findings.extend(silent);
         self.cluster.findings = Arc::new(findings);
         self

@@ -1,6 +1,7 @@
 //! The task of one cluster: refreshes it, runs one operation at a time, and publishes changes. Requests to the cloud run as
 //! separate jobs, so that commands are handled immediately.
 
+mod fast_path;
 mod operations;
 
 use std::mem;
@@ -8,6 +9,7 @@ use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use fast_path::FastPath;
 use futures::future::OptionFuture;
 use jiff::Timestamp;
 use operations::mark_crashed;
@@ -54,7 +56,7 @@ enum ClusterJob<C> {
     Refreshed(Box<Controller<C>>, Result<Evaluation, CloudError>),
     CleanedUp(Box<Controller<C>>),
     FetchedDetail(DropletDetail),
-    ReadLog(Result<Vec<TagSummary>, CloudError>),
+    ReadScalings(Result<Vec<TagSummary>, CloudError>),
     ReadInvoice(Result<Vec<InvoiceItem>, CloudError>),
 }
 
@@ -71,6 +73,7 @@ pub(super) struct ClusterTask<'a, C> {
     controller: Option<Box<Controller<C>>>,
     runner: OperationRunner<C>,
     jobs: JoinSet<ClusterJob<C>>,
+    refresh_started: Instant,
     last_refresh: Instant,
     next_refresh: Instant,
     /// The time of the next attempt during an outage.
@@ -90,6 +93,7 @@ pub(super) struct ClusterTask<'a, C> {
     reporter: Reporter,
     progress: mpsc::UnboundedReceiver<OperationState>,
     details: DetailSchedule,
+    fast_path: Option<FastPath>,
 }
 
 impl<'a, C: Cloud> ClusterTask<'a, C> {
@@ -112,6 +116,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
             runner: controller.runner(),
             controller: Some(controller),
             jobs: JoinSet::new(),
+            refresh_started: start,
             last_refresh: start,
             next_refresh: start,
             retry_at: None,
@@ -130,6 +135,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
             }),
             progress,
             details: DetailSchedule::new(inbox.inspected, range, start),
+            fast_path: None,
             inbox,
             state,
             shared,
@@ -146,21 +152,22 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
                 return self.new_setup;
             }
             tokio::select! {
-                // The progress of an operation must come before its end.
-                biased;
-                command = self.inbox.commands.recv() => {
-                    let Some(command) = command else {
-                        self.announce(false).await;
-                        return None;
-                    };
-                    self.handle_command(&command);
-                }
-                Some(progress) = self.progress.recv() => self.handle_progress(progress),
-                Some(result) = OptionFuture::from(self.operation.as_mut()) => self.handle_operation_end(result),
-                Some(job) = self.jobs.join_next() => self.handle_job(job),
-                () = sleep_until(self.next_refresh), if self.controller.is_some() => self.refresh(),
-                Some(()) = OptionFuture::from(self.details.due().map(sleep_until)) => self.fetch_detail(),
-            }
+                            // The progress of an operation must come before its end.
+                            biased;
+                            command = self.inbox.commands.recv() => {
+                                let Some(command) = command else {
+                                    self.announce(false).await;
+                                    return None;
+                                };
+                                self.handle_command(&command);
+                            }
+                            Some(progress) = self.progress.recv() => self.handle_progress(progress),
+                            Some(result) = OptionFuture::from(self.operation.as_mut()) => self.handle_operation_end(result),
+                            Some(job) = self.jobs.join_next() => self.handle_job(job),
+                            () = sleep_until(self.next_refresh), if self.controller.is_some() => self.refresh(),
+                            Some(load) = OptionFuture::from(self.fast_path.as_mut().map(|it| it.watch.next())) => self.handle_live_load(load),
+            Some(()) = OptionFuture::from(self.details.due().map(sleep_until)) => self.fetch_detail(),
+                        }
         }
     }
 
@@ -230,7 +237,8 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
 
     fn refresh(&mut self) {
         let Some(mut controller) = self.controller.take() else { return };
-        self.must_refresh = false;
+        (self.must_refresh, self.refresh_started) = (false, Instant::now());
+        controller.live = self.fast_path.as_ref().and_then(|fast_path| fast_path.latest.clone());
         controller.show(if self.inbox.is_focused { &Metric::ALL } else { &Metric::WATCHED }, self.history_range);
         if mem::take(&mut self.must_clear_name_cache) {
             controller.clear_name_cache();
@@ -263,7 +271,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
                 self.show_detail(detail);
             }
             // The next scaling leads to another attempt.
-            Ok(ClusterJob::ReadLog(tags)) => {
+            Ok(ClusterJob::ReadScalings(tags)) => {
                 let tags = tags.unwrap_or_default();
                 let log =
                     ScalingRecord::parse_all(&self.state.spec.clone_prefix, tags.iter().map(|tag| tag.name.as_str()));
@@ -313,10 +321,15 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         self.state.decision = Some(Arc::clone(&evaluation.decision));
         self.state.findings = Arc::clone(&evaluation.findings);
         self.update_history(&controller);
+        self.update_fast_path();
         self.read_scalings(observation.last_scaled_at().unwrap_or_default());
         self.read_invoice();
         tokio::spawn(self.announce(true));
         let may_change = is_autoscaling && evaluation.policy.mode != ScalingMode::Advise;
+        // Without autoscaling, what a person has started here continues.
+        if may_change || self.state.operation.is_some() {
+            controller.start_drains(observation);
+        }
         self.run_queued();
         if self.operation.is_none() && !may_change {
             self.continue_requested(evaluation);
@@ -341,7 +354,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         }
         self.logged_until = Some(last_scaled_at);
         let cloud = Arc::clone(&self.shared.cloud);
-        self.jobs.spawn(async move { ClusterJob::ReadLog(cloud.tags().await) });
+        self.jobs.spawn(async move { ClusterJob::ReadScalings(cloud.tags().await) });
     }
 
     /// Calculates the bill, and reads the invoice if it can be a new one.
@@ -409,9 +422,11 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         } else {
             timing.poll * BACKGROUND_INTERVAL_FACTOR
         };
-        let interval = self.state.observation.as_ref().map_or(interval, |seen| seen.refresh_interval(interval));
+        // Refreshing a large cluster takes a good part of its interval.
+        let stretched = self.state.observation.as_ref().map_or(interval, |seen| seen.refresh_interval(interval));
+        let regular = (self.last_refresh + interval).max(self.refresh_started + stretched);
         let now = Instant::now();
-        let due = if self.must_refresh { now } else { self.retry_at.unwrap_or(self.last_refresh + interval) };
+        let due = if self.must_refresh { now } else { self.retry_at.unwrap_or(regular) };
         self.next_refresh = due.max(now);
         let next = self.shared.cloud.clock().now().checked_add(self.next_refresh - now).ok();
         // Ignore differences of a few milliseconds between the two clocks.

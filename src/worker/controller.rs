@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use super::drains::Drains;
 use super::operation::OperationRunner;
 use super::presence::announce;
 use super::upgrade::{Upgrade, adopt_former_clones};
 use crate::cloud::{Cloud, CloudError};
-use crate::cluster::{ClusterSpec, Metric, Observation, Series, parse_releasing};
+use crate::cluster::{ClusterSpec, LiveLoad, Metric, Observation, Series, parse_releasing};
 use crate::findings::{Finding, findings, other_limits};
 use crate::journal::{Journal, JournalWriter};
 use crate::observe::{MetricSelection, Observer, Samples};
@@ -21,6 +22,9 @@ use crate::scaling::{
 
 /// How often the whole account is searched for unused tags.
 const TAG_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// How long a single run waits for drain commands.
+pub(crate) const DRAIN_PATIENCE: Duration = Duration::from_secs(30);
 
 /// A cluster at one moment, and what to do about it.
 #[derive(Debug, Clone)]
@@ -50,13 +54,17 @@ impl Evaluation {
         }
     }
 
+    fn is_delayed(&self, spec: &ClusterSpec) -> bool {
+        self.observation.pause().is_some() || self.observation.backoff(&spec.timing).is_some()
+    }
+
     /// Returns the operation that autoscaling runs now. Unfinished operations come first, but not during a pause or backoff.
     #[must_use]
     pub fn due_operation(&self, spec: &ClusterSpec) -> Option<Operation> {
         let observation = &self.observation;
-        let is_delayed = observation.pause().is_some() || observation.backoff(&spec.timing).is_some();
+
         let change = match self.change() {
-            _ if has_unfinished(observation) => (!is_delayed).then_some(Change::Recover),
+            _ if has_unfinished(observation) => (!self.is_delayed(spec)).then_some(Change::Recover),
             Some(Change::Up(count)) if self.can_scale_up(spec) => Some(Change::Up(count)),
             change => self.release_step(spec).or(change),
         }?;
@@ -73,6 +81,9 @@ pub struct Controller<C> {
     pub(super) policy: Arc<Policy>,
     pub(super) cloud: Arc<C>,
     pub(super) observer: Observer<C>,
+    pub(super) drains: Drains,
+    /// What the fast path has measured, for the next evaluation.
+    pub(super) live: Option<LiveLoad>,
     nonces: Nonces,
     journal: Journal,
     next_tag_search: Option<Timestamp>,
@@ -99,7 +110,8 @@ impl<C: Cloud> Controller<C> {
             health_range,
             has_forecast: policy.forecast != ForecastMode::Off,
         };
-        let observer = Observer::new(Arc::clone(&cloud), Arc::clone(&spec), selection);
+        let observer =
+            Observer::new(Arc::clone(&cloud), Arc::clone(&spec), selection).with_own_metrics(&policy.own_metrics);
         let journal = Journal::new(&spec.name, cloud.clock().clone(), None);
         let mut controller = Self {
             spec,
@@ -108,6 +120,8 @@ impl<C: Cloud> Controller<C> {
             observer,
             nonces,
             journal,
+            drains: Drains::default(),
+            live: None,
             next_tag_search: None,
             save_requests: None,
             must_upgrade: false,
@@ -163,6 +177,7 @@ impl<C: Cloud> Controller<C> {
         if let Some(save) = &self.save_requests {
             save(&observation.requests);
         }
+        observation.live = self.live.take();
         let policy = Arc::new(self.policy.in_force(&observation));
         let mut findings = findings(&observation, &self.spec, &policy);
         findings.extend(other_limits(&observation, &self.policy));
@@ -262,6 +277,22 @@ impl<C: Cloud> Controller<C> {
         }
         announce(&*self.cloud, &self.spec, &self.policy, &evaluation.observation, true).await;
         self.clean_up(&evaluation.observation).await;
-        Some(self.run(evaluation.due_operation(&self.spec)?, report, stop).await)
+        self.start_drains(&evaluation.observation);
+        let mut stop = std::pin::pin!(stop);
+        if let Some(operation) = evaluation.due_operation(&self.spec) {
+            return Some(self.run(operation, report, stop).await);
+        }
+        let operation = tokio::select! {
+        biased;
+        operation = self.removal_after_drains(evaluation) => operation?,
+        () = &mut stop => return None,
+        };
+        Some(self.run(operation, report, stop).await)
+    }
+
+    /// Returns the operation that removes the clones which the drain command reports idle now. The next run may come too late for that.
+    async fn removal_after_drains(&mut self, evaluation: &Evaluation) -> Option<Operation> {
+        let is_due = Box::pin(self.wait_for_drains(DRAIN_PATIENCE)).await && !evaluation.is_delayed(&self.spec);
+        is_due.then(|| Operation { change: Change::Recover, decision: Some(Arc::clone(&evaluation.decision)) })
     }
 }

@@ -12,6 +12,7 @@ mod command;
 mod controller;
 mod detail;
 mod detail_schedule;
+mod drains;
 mod event;
 mod operation;
 mod outage;
@@ -24,6 +25,7 @@ mod upgrade;
 #[doc(hidden)]
 pub use account::{AccountSetup, AccountState};
 pub use command::{Command, DemoCommand};
+pub(crate) use controller::DRAIN_PATIENCE;
 pub use controller::{Controller, Evaluation};
 pub use event::{Event, EventKind};
 pub use operation::allows_next;

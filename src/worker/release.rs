@@ -182,6 +182,7 @@ impl<C: Cloud, S: Future<Output = ()> + Clone> ReleaseDriver<'_, C, S> {
         loop {
             let read = self.controller.observer.read_with_health().await;
             let Some(observation) = self.accept(read).await? else { continue };
+            self.controller.start_drains(&observation);
             let policy = self.controller.policy.in_force(&observation);
             let step = next_step(&observation, &spec, &policy, None);
             let is_replaced =
@@ -269,7 +270,9 @@ impl<C: Cloud, S: Future<Output = ()> + Clone> ReleaseDriver<'_, C, S> {
                 let is_pause = matches!(waiting, Waiting::Pause(_));
                 // What scaling does meanwhile is no progress of the release.
                 self.blocked_since.take_if(|_| {
-                    is_pause || matches!(waiting, Waiting::Doubt(_)) || observation.replacements().next().is_some()
+                    is_pause
+                        || matches!(waiting, Waiting::Doubt(_) | Waiting::Jobs(_))
+                        || observation.replacements().next().is_some()
                 });
                 self.say_once(if is_pause { "pause" } else { &text }, &text);
             }

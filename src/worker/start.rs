@@ -15,6 +15,7 @@ use super::{AccountSetup, AccountState, AppState, ClusterState, Command, DemoCom
 use crate::cloud::Cloud;
 use crate::cluster::ClusterSpec;
 use crate::journal::JournalWriter;
+use crate::live::LiveSource;
 use crate::policy::{Policy, Refusal};
 use crate::scaling::Nonces;
 
@@ -46,6 +47,8 @@ pub struct Setup {
     pub journal_writer: Option<Arc<JournalWriter>>,
     /// How much history is kept at first.
     pub range: Duration,
+    /// The live samples for the fast path.
+    pub live: Option<Arc<dyn LiveSource>>,
 }
 
 impl Setup {
@@ -65,6 +68,7 @@ impl Setup {
             nonces,
             journal_writer: None,
             range,
+            live: None,
         }
     }
 }
@@ -109,6 +113,7 @@ pub(super) struct Shared<C> {
     pub state: watch::Sender<Arc<AppState>>,
     pub nonces: Nonces,
     pub journal_writer: Option<Arc<JournalWriter>>,
+    pub live: Option<Arc<dyn LiveSource>>,
     /// The reason why nothing may be changed, if there is one.
     pub refusal: Option<Refusal>,
     /// Becomes true, or closes, when the worker ends.
@@ -155,8 +160,8 @@ pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
         tokio::spawn(AccountTask::new(Arc::clone(&cloud), publisher.clone(), account, setup.focus).run(commands));
         sender
     });
-    let Setup { nonces, journal_writer, .. } = setup;
-    let shared = Shared { cloud, state: publisher, nonces, journal_writer, refusal, stopped: stopped.clone() };
+    let Setup { nonces, journal_writer, live, .. } = setup;
+    let shared = Shared { cloud, state: publisher, nonces, journal_writer, live, refusal, stopped: stopped.clone() };
     let shared = Arc::new(shared);
     let start_task = |index: usize| {
         // Unlimited, because a confirmed command must not be lost.

@@ -122,7 +122,11 @@ fn the_example_configuration_has_the_default_values_and_a_target() {
 fn every_line_that_is_commented_out_in_the_example_is_valid() {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("cloud-init.yaml"), "#cloud-config\n").unwrap();
-    let is_setting = |line: &str| line.strip_prefix("# ").is_some_and(|rest| rest.split(' ').nth(1) == Some("="));
+    // The example has a load balancer, so it cannot have `drain`.
+    let is_setting = |line: &str| {
+        line.strip_prefix("# ").is_some_and(|rest| rest.split(' ').nth(1) == Some("="))
+            && !line.starts_with("# drain = [")
+    };
     let uncomment = |line: &str| if is_setting(line) { line[2..].to_owned() } else { line.to_owned() };
     let text = example_file();
     let lines: Vec<String> = text.lines().map(uncomment).collect();
@@ -130,5 +134,5 @@ fn every_line_that_is_commented_out_in_the_example_is_valid() {
     let name = folder.path().join("config.toml");
     let config = parse_str(&lines.join("\n"), name.to_str().unwrap()).unwrap_or_else(|errors| panic!("{errors}"));
     assert!(config.warnings.is_empty(), "{:?}", config.warnings);
-    assert_eq!(config.cluster().policy.targets.len(), 5);
+    assert_eq!(config.cluster().policy.targets.len(), 6);
 }

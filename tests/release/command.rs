@@ -105,10 +105,10 @@ fn a_snapshot_that_is_being_taken_is_waited_for_and_not_released() {
 
 #[test]
 fn the_scope_for_snapshots_is_named() {
-    let listed = include_str!("../../README.md").split("```text").nth(1).unwrap().split("```").next().unwrap();
-    assert!(listed.contains("image:create"));
+    let listed = include_str!("../../docs/setup.md").split("```text").nth(1).unwrap().split("```").next().unwrap();
+    assert!(include_str!("../../docs/setup.md").contains("`image:create`"));
     let mut account = scenario(1, 0.4);
-    account.account.scopes = Some(listed.replace("image:create", "").split_whitespace().map(str::to_owned).collect());
+    account.account.scopes = Some(listed.split_whitespace().map(str::to_owned).collect());
     let site = Site::of(account, "");
     site.start("doctor").end().says("lacks the scope image:create");
     assert!(!site.run("deploy --yes", 4).says("image:create").text.contains("init"));

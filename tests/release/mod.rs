@@ -3,7 +3,7 @@
 mod base;
 mod cases;
 mod command;
-mod driver;
+pub mod driver;
 mod faults;
 mod going_back;
 mod haproxy;

@@ -17,6 +17,7 @@ use dropscale::worker::Controller;
 use jiff::Timestamp;
 
 use crate::simulated_api::changes;
+use crate::torture::run::workers::Workers;
 
 /// When each test starts.
 pub const EPOCH: i64 = 1_780_000_000;
@@ -29,6 +30,7 @@ pub struct Bench {
     pub clock: TokioClock,
     pub spec: Arc<ClusterSpec>,
     pub policy: Arc<Policy>,
+    pub workers: Option<Workers>,
     nonces: Arc<AtomicU64>,
 }
 
@@ -51,11 +53,12 @@ impl Bench {
         spec.timing.metrics_step = Duration::from_secs(10);
         let world = SharedWorld::new(&scenario, seed, Arc::new(clock)).unwrap();
         world.with(World::keep_log);
-        Self { world, clock, spec: Arc::new(spec), policy: Arc::new(policy()), nonces: Arc::default() }
+        Self { world, clock, spec: Arc::new(spec), policy: Arc::new(policy()), workers: None, nonces: Arc::default() }
     }
 
     pub fn cloud(&self, caller: u32) -> Arc<SimulatedCloud> {
-        Arc::new(SimulatedCloud::new(self.world.clone(), Arc::new(self.clock)).with_caller(caller))
+        let cloud = SimulatedCloud::new(self.world.clone(), Arc::new(self.clock)).with_caller(caller);
+        Arc::new(self.workers.iter().fold(cloud, |cloud, workers| cloud.with_hooks(Arc::new(workers.clone()))))
     }
 
     pub fn observer(&self, cloud: &Arc<SimulatedCloud>) -> Observer<SimulatedCloud> {

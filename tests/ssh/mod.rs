@@ -1,5 +1,6 @@
 //! `ssh`, `run`, `logs` and `top` against real `sshd` processes on this machine.
 
+mod fast_path;
 pub mod fleet;
 mod logs;
 mod run;

@@ -1,7 +1,7 @@
 //! Random runs: controllers, faults, kills, people and `scale.go`, all at once on one cluster. Each step and the final state
 //! are checked. A failing seed prints the command that repeats it.
 
-mod run;
+pub mod run;
 
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,7 +35,7 @@ fn nothing_is_lost_whatever_the_seed() {
     });
     println!("{sum:#?}");
     assert!(sum.faults > 0 && sum.deaths > 0 && sum.by_hand > 0 && sum.deleted > 0, "{sum:?}");
-    assert!(sum.released > 0 && sum.freed > 0, "{sum:?}");
+    assert!(sum.released > 0 && sum.freed > 0 && sum.drained > 0, "{sum:?}");
 }
 
 #[test]

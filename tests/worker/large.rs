@@ -53,9 +53,9 @@ impl Account {
         self.world.with(|world| world.log().len())
     }
 
-    /// Evaluates the cluster like `auto --watch`, and checks that no request fails and decisions are made in time. Returns
-    /// the number of requests.
-    async fn watch(&self, time: Duration) -> usize {
+    /// Evaluates the cluster like `auto --watch`, and checks that no request fails and decisions are at most `gap` apart.
+    /// Returns the number of requests.
+    async fn watch(&self, time: Duration, gap: Duration) -> usize {
         let mut controller = self.controller(&[]);
         let (start, requests) = (Instant::now(), self.requests());
         let mut last_decision = None;
@@ -63,11 +63,12 @@ impl Account {
             let evaluation = controller.evaluate().await.unwrap();
             let observation = &evaluation.observation;
             assert_eq!(observation.problems, [], "after {:?}", start.elapsed());
+                        let waiting = last_decision.unwrap_or(start).elapsed();
+            assert!(waiting <= if last_decision.is_some() { gap } else { MINUTE * 3 / 2 }, "{waiting:?}");
             if !matches!(evaluation.decision.reason, Reason::Unknown { .. } | Reason::WaitingForSamples { .. }) {
                 last_decision = Some(Instant::now());
             }
-            let waiting = last_decision.unwrap_or(start).elapsed();
-            assert!(waiting < if last_decision.is_some() { MINUTE * 2 } else { MINUTE * 3 / 2 }, "{waiting:?}");
+
             sleep(observation.refresh_interval(MINUTE / 2)).await;
         }
         self.requests() - requests
@@ -84,15 +85,15 @@ impl Account {
 
     async fn watch_beside_other_program(&self, time: Duration) {
         tokio::select! {
-            _ = self.watch(time) => {}
+            _ = self.watch(time, MINUTE * 2) => {}
             () = self.run_other_program() => {}
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_thousand_droplets_are_evaluated_at_least_every_two_minutes() {
-    let requests = Account::new(1000).watch(MINUTE * 30).await;
+async fn a_thousand_droplets_are_evaluated_at_least_every_minute() {
+    let requests = Account::new(1000).watch(MINUTE * 30, MINUTE).await;
     println!("{requests} requests in 30 minutes");
     assert!(requests < 2000, "{requests}");
 }
@@ -159,7 +160,7 @@ async fn failed_readings_prevent_scaling_down_and_droplets_outside_the_sample_do
 #[tokio::test(start_paused = true)]
 #[ignore = "takes a minute"]
 async fn a_thousand_droplets_never_exceed_the_request_limits_in_four_hours() {
-    Account::new(1000).watch(MINUTE * 240).await;
+    Account::new(1000).watch(MINUTE * 240, MINUTE).await;
     Account::new(1000).watch_beside_other_program(MINUTE * 240).await;
 }
 
@@ -171,7 +172,7 @@ async fn requests_of_clusters_of_all_sizes() {
         let account = Account::new(droplets);
         account.controller(&[]).evaluate().await.unwrap();
         let first = account.requests();
-        let hour = account.watch(MINUTE * 60).await;
+        let hour = account.watch(MINUTE * 60, MINUTE).await;
         println!("{droplets} droplets: {first} requests at first, {hour} an hour");
     }
 }

@@ -1,6 +1,7 @@
 //! The worker on a simulated cloud in virtual time.
 
 mod detail;
+mod fast_path;
 mod large;
 mod operations;
 

@@ -75,7 +75,7 @@ impl RateLimiter {
             return Admission::Paused(until.saturating_sub(now));
         }
         let (hour_reserve, minute_reserve) = match priority {
-            Priority::Low => (self.hour_limit / 50, self.minute_limit / 5),
+            Priority::Low => (self.hour_limit / 50, Usage::minute_reserve(self.minute_limit)),
             Priority::Normal => (0, 0),
         };
         if self.hour_left(now) <= hour_reserve {

@@ -17,6 +17,9 @@ pub struct InitArgs {
     /// The load balancer, by name or ID. It is created if it does not exist [default: the droplet's]
     #[arg(long, value_name = "NAME|ID")]
     pub load_balancer: Option<String>,
+    /// Set up droplets that fetch their own work, such as the workers of a queue
+    #[arg(long, conflicts_with_all = ["load_balancer", "port", "health_path", "from_env", "undo"])]
+    pub no_load_balancer: bool,
     /// The snapshot, by name or ID. It is taken if it does not exist [default: the droplet's newest]
     #[arg(long, value_name = "NAME|ID")]
     pub snapshot: Option<String>,

@@ -20,7 +20,7 @@ pub use undo::undo;
 use super::scale::confirm;
 use crate::cloud::digitalocean::{Client, ClientOptions};
 use crate::cloud::{Cloud, CloudError, Window};
-use crate::cluster::{Droplet, DropletSeries, DropletStatus, Observation};
+use crate::cluster::{Droplet, DropletSeries, DropletStatus, Image, LoadBalancer, Observation};
 use crate::config::{self, ClusterConfig, Config, Environment, Flags, NewCluster, Token, example_file};
 use crate::doctor::{Diagnosis, MissingScopes, SCOPES, clone_differences};
 use crate::findings::{Finding, FindingKind, findings};
@@ -66,6 +66,13 @@ struct SetupPlan {
     used_disk: Option<f64>,
     /// Whether other commands will not find the token.
     needs_token: bool,
+}
+
+/// What the cluster has in the end.
+struct Built {
+    snapshot: Image,
+    load_balancer: Option<LoadBalancer>,
+    is_healthy: bool,
 }
 
 impl SetupPlan {
@@ -168,13 +175,13 @@ pub async fn run(
 }
 
 /// Finds firewalls that protect the base droplet, but not clones. Returns none if the token may not read firewalls.
-async fn firewall_gaps(client: &Client, base: &Droplet, built: &Cluster, cluster: &ClusterConfig) -> Vec<Finding> {
+async fn firewall_gaps(client: &Client, base: &Droplet, built: &Built, cluster: &ClusterConfig) -> Vec<Finding> {
     let mut base = base.clone();
     // It may have been tagged only now.
     base.tags.push(cluster.spec.tag.clone());
     let mut firewalls = client.firewalls().await.unwrap_or_default();
     firewalls.retain(|firewall| firewall.covers(&base));
-    let load_balancer = Some(built.load_balancer.clone());
+    let load_balancer = built.load_balancer.clone();
     let observation = Observation { load_balancer, firewalls, ..Observation::empty(client.clock().now()) };
     let mut findings = findings(&observation, &cluster.spec, &cluster.policy);
     findings.retain(|finding| matches!(finding.kind, FindingKind::FirewallGap { .. }));
@@ -225,12 +232,20 @@ async fn build(
     proposal: &Proposal,
     power_off: bool,
     console: Console,
-) -> Result<Cluster, Failure> {
-    if !power_off {
-        return Ok(builder.build(proposal, false, std::future::pending()).await?);
-    }
+) -> Result<Built, Failure> {
     let stop = Notify::new();
-    let work = builder.build(proposal, true, stop.notified());
+    let work = async {
+        if !proposal.needs_load_balancer {
+            let snapshot = builder.build_for_jobs(proposal, power_off, stop.notified()).await?;
+            return Ok(Built { snapshot, load_balancer: None, is_healthy: true });
+        }
+        let Cluster { snapshot, load_balancer, is_healthy } =
+            builder.build(proposal, power_off, stop.notified()).await?;
+        Ok::<_, SetupError>(Built { snapshot, load_balancer: Some(load_balancer), is_healthy })
+    };
+    if !power_off {
+        return Ok(work.await?);
+    }
     let built = Signals::listen()?.guard(work, &stop, console).await.map_err(|_| {
         let (name, id) = (&proposal.base.name, proposal.base.id);
         let power_on = format!("`doctl compute droplet-action power-on {id}`");

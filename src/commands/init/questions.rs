@@ -42,6 +42,7 @@ impl Choices {
             snapshot: choose(&args.snapshot, spec.map(|spec| &spec.snapshot)),
             clone_prefix: choose(&args.prefix, spec.map(|spec| &spec.clone_prefix)),
             load_balancer: choose(&args.load_balancer, spec.map(|spec| &spec.load_balancer)),
+            is_without_load_balancer: args.no_load_balancer,
             port: args.port,
             health_path: args.health_path.clone(),
         };
@@ -119,6 +120,7 @@ impl Choices {
     /// Asks for the port of a new load balancer.
     pub fn ask_port(&self, proposal: &mut Proposal, console: Console) -> Result<(), Failure> {
         if let Wanted::Missing(new) = &mut proposal.load_balancer
+            && proposal.needs_load_balancer
             && self.wishes.port.is_none()
             && self.can_ask(console)
         {
@@ -158,6 +160,7 @@ impl Choices {
             },
             clone_prefix: proposal.clone_prefix.clone(),
             load_balancer: match &proposal.load_balancer {
+                _ if !proposal.needs_load_balancer => String::new(),
                 Wanted::Found(lb) => {
                     name_or_id(&lb.name, &lb.id, inventory.load_balancers.iter().map(|other| &other.name))
                 }

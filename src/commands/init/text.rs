@@ -4,13 +4,13 @@ use std::fmt::Write;
 
 use serde_json::json;
 
-use super::SetupPlan;
-use crate::cluster::{Droplet, plural, short_list};
+use super::{Built, SetupPlan};
+use crate::cluster::{Droplet, LoadBalancer, plural, short_list};
 use crate::config::NewCluster;
 use crate::program::cluster_flags::ClusterFlags;
 use crate::program::console::{Console, Ink, Style, safe};
 use crate::program::exit::{Exit, Failure};
-use crate::setup::{Cluster, Proposal, SNAPSHOT_TIME, SetupStep, Wanted};
+use crate::setup::{Proposal, SNAPSHOT_TIME, SetupStep, Wanted};
 
 /// Describes what was found.
 pub fn found(proposal: &Proposal, style: Style) -> String {
@@ -85,9 +85,9 @@ impl SetupPlan {
         format!("{} sends no metrics, so it cannot be autoscaled. Install the metrics agent: `{install}`", base.name)
     }
 
-    fn health_warning(&self, cluster: &Cluster) -> String {
+    fn health_warning(&self, balancer: &LoadBalancer) -> String {
         let base = &self.proposal.base;
-        let command = cluster.load_balancer.health_check_command(base);
+        let command = balancer.health_check_command(base);
         format!("{} fails the health check, so it gets no requests: `{command}` must show status 200", base.name)
     }
 
@@ -95,25 +95,33 @@ impl SetupPlan {
     pub fn show_result(
         &self,
         new: &NewCluster,
-        cluster: &Cluster,
+        cluster: &Built,
         flags: &ClusterFlags,
         console: Console,
     ) -> Result<Exit, Failure> {
         let done: Vec<String> = self.steps().iter().map(SetupStep::describe).collect();
         let state = if cluster.is_healthy { "ready" } else { "set up" };
         let msg = format!("The cluster {} is {state}", new.name);
-        let address = cluster.load_balancer.ip.as_deref();
+        let address = cluster.load_balancer.as_ref().and_then(|balancer| balancer.ip.as_deref());
         let document = || {
             json!({
                 "success": true, "msg": msg, "file": self.path, "cluster": new.name, "tag": new.tag,
-                "base_droplet": new.base_droplet, "snapshot": new.snapshot, "load_balancer": new.load_balancer,
+                "base_droplet": new.base_droplet, "snapshot": new.snapshot, "load_balancer": cluster.load_balancer.as_ref().map(|_| &new.load_balancer),
                 "ip": address, "done": done, "has_metrics_agent": self.has_agent,
             })
         };
         let text = || {
             let mut next = Vec::new();
             next.extend((!self.has_agent).then(|| self.agent_warning()));
-            next.extend((!cluster.is_healthy).then(|| flags.complete(&self.health_warning(cluster))));
+            match &cluster.load_balancer {
+                Some(balancer) => {
+                    next.extend((!cluster.is_healthy).then(|| flags.complete(&self.health_warning(balancer))));
+                }
+                None => next.push(format!(
+                    "Set `clone.drain` in {}. Until then, no clone is removed automatically",
+                    self.path.display()
+                )),
+            }
             if self.needs_token {
                 next.push(
                     "Pass the API token to other commands: `export API_TOKEN=…`. The configuration does not contain it"

@@ -10,7 +10,7 @@ use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::Instant;
 
 use crate::cloud::{ApiRequest, Cloud};
-use crate::cluster::{Cost, DropletId, FailureClass, Health, LoadBalancer, Member, Membership, Role};
+use crate::cluster::{ClusterSpec, Cost, DropletId, FailureClass, Health, Intake, Member, Role};
 use crate::policy::{NotRemovable, Refusal, ScalingAction};
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, format_price, with_lock};
 use crate::scaling::result::{Achievement, Done, DropletResult, Stop};
@@ -51,7 +51,11 @@ const UNCHANGED: Achievement = Achievement::unfinished(["was not changed", "were
 pub fn plan(selection: &Selection, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, options, .. } = *context;
     observation.require_base(spec)?;
-    let balancer = observation.require_load_balancer(spec)?;
+    let intake = observation.require_intake(spec)?;
+    let of_drains = Refusal::of_drains(observation, spec);
+    if let Some(refusal) = of_drains.filter(|_| !options.force) {
+        return Err(refusal);
+    }
     let failure = observation.mass_failure();
     if let Some(failure) = failure.filter(|_| !options.force) {
         return Err(Refusal::MassFailure(failure));
@@ -79,6 +83,9 @@ pub fn plan(selection: &Selection, context: &PlanContext<'_>) -> Result<Plan, Re
     }
     let mut warnings = context.check_scaling()?;
     warnings.extend(failure.map(|failure| failure.to_string()));
+    if spec.lacks_drain() && clones.iter().any(|clone| !clone.is_off()) {
+        warnings.push("running jobs will be interrupted, because `clone.drain` is not set".to_owned());
+    }
     let is_current = |m: &&Member| m.role == Role::Clone && !observation.is_outdated(m, spec);
     if observation.kept_clone(spec).is_some() && observation.serving().filter(is_current).all(|m| clones.contains(&m)) {
         warnings.push("no droplet will run the version in use, because the base droplet runs another one".to_owned());
@@ -87,7 +94,7 @@ pub fn plan(selection: &Selection, context: &PlanContext<'_>) -> Result<Plan, Re
     warnings.extend(limit.as_ref().map(|limit| format!("only {count} of {all} clones can be removed: {limit}")));
     let count_after = context.count_staying() - clones.len();
     let marker = ApiRequest::add_tag("<marker>", "<base>");
-    let removals = clones.iter().flat_map(|clone| removal_requests(clone.droplet.id, balancer));
+    let removals = clones.iter().flat_map(|clone| removal_requests(clone.droplet.id, intake));
     Ok(Plan {
         change: Change::Down(Selection::Droplets(clones.iter().map(|clone| clone.droplet.id).collect())),
         text: describe(&clones, count_after, context),
@@ -130,7 +137,7 @@ fn find_removable<'a>(id: DropletId, context: &PlanContext<'a>) -> Result<&'a Me
         Role::Base => NotRemovable::Base,
         Role::Guest => NotRemovable::Guest,
         Role::Clone if member.droplet.is_protected(context.spec) => NotRemovable::Protected,
-        Role::Clone if member.droplet.draining().is_some() => NotRemovable::Draining,
+        Role::Clone if member.is_draining() => NotRemovable::Draining,
         Role::Clone => return Ok(member),
     };
     Err(Refusal::NotRemovable { name: member.droplet.name.clone(), why })
@@ -141,7 +148,7 @@ fn describe(clones: &[&Member], count_after: usize, context: &PlanContext<'_>) -
     for clone in clones {
         let (droplet, cluster) = (&clone.droplet, &context.spec.name);
         let (name, id, price) = (&droplet.name, droplet.id, format_price(droplet.size.price));
-        let what = describe_removal(clone);
+        let what = describe_removal(clone, context.spec);
         let _ = writeln!(text, "Remove clone {name} (id {id}, {price}) from cluster {cluster}. {what}");
     }
     let prices = Cost::sum(clones.iter().map(|clone| clone.droplet.size.price));
@@ -149,29 +156,32 @@ fn describe(clones: &[&Member], count_after: usize, context: &PlanContext<'_>) -
 }
 
 /// Describes what happens to a clone when it is removed.
-fn describe_removal(clone: &Member) -> &'static str {
+fn describe_removal(clone: &Member, spec: &ClusterSpec) -> &'static str {
     match (clone.is_off(), clone.attached) {
+        (false, _) if spec.lacks_drain() => "It is shut down and deleted with its disk.",
+        (false, _) if !spec.has_load_balancer() => {
+            "It finishes its jobs, and then it is shut down and deleted with its disk."
+        }
         (false, true) => {
             "It leaves the load balancer, its connections end, and then it is shut down and deleted with its disk."
         }
         (false, false) => "It is not behind the load balancer. It is shut down and deleted with its disk.",
-        (true, true) => "It is off. It leaves the load balancer and is deleted with its disk.",
-        (true, false) => "It is off. It is deleted with its disk.",
+        (true, true) if spec.has_load_balancer() => {
+            "It is off. It leaves the load balancer and is deleted with its disk."
+        }
+        (true, _) => "It is off. It is deleted with its disk.",
     }
 }
 
 /// The requests that remove a clone, which may not exist yet.
-pub fn removal_requests(id: impl Display + Serialize + Copy, balancer: &LoadBalancer) -> Vec<ApiRequest> {
+pub fn removal_requests<'a>(id: impl Display + Serialize + Copy, intake: impl Into<Intake<'a>>) -> Vec<ApiRequest> {
     let mut requests = ApiRequest::add_tag("<draining>", id).to_vec();
-    requests.extend([
-        match &balancer.membership {
-            Membership::ById => ApiRequest::detach(&balancer.id, &[id]),
-            Membership::ByTag(tag) => ApiRequest::untag_droplet(tag, id),
-        },
-        ApiRequest::shut_down(id),
-        ApiRequest::delete_droplet(id),
-        ApiRequest::delete_tag("<draining>"),
-    ]);
+    match intake.into() {
+        Intake::ById(balancer) => requests.push(ApiRequest::detach(&balancer.id, &[id])),
+        Intake::ByTag(_, tag) => requests.push(ApiRequest::untag_droplet(tag, id)),
+        Intake::Jobs => {}
+    }
+    requests.extend([ApiRequest::shut_down(id), ApiRequest::delete_droplet(id), ApiRequest::delete_tag("<draining>")]);
     requests
 }
 

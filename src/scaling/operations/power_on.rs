@@ -59,6 +59,9 @@ impl<C: Cloud> DropletWork<'_, C> {
             Stop::failed(FailureClass::Boot, format!("{name} was not on within {}", format_duration(timing.boot)))
         })?;
         let done = Done::new(name, ON);
+        if !self.run.spec.has_load_balancer() {
+            return Ok(done);
+        }
         let Some(balancer) = observation.load_balancer.as_ref().filter(|balancer| balancer.sends_to(&active)) else {
             let text = format!("to put it behind the load balancer, run `dropscale attach {name}`");
             return Ok(done.and(Some(text)));

@@ -14,6 +14,7 @@ use crate::cluster::{
 };
 use crate::policy::{Refusal, ScalingAction};
 use crate::release::Rollout;
+use crate::scaling::jobs::FINISHING;
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::scaling::removal::REMOVED;
 use crate::scaling::result::{DropletResult, Stop};
@@ -59,7 +60,7 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     }
     context.check_unlocked()?;
     // Without the load balancer it is unknown which clones are serving.
-    observation.require_load_balancer(spec)?;
+    observation.require_intake(spec)?;
     let names: Vec<&str> = clones.iter().map(|clone| clone.name.as_str()).collect();
     Ok(Plan {
         change: Change::Recover,
@@ -91,7 +92,7 @@ impl<C: Cloud> Run<C> {
             // A clone whose addition was being undone has both tags: then the removal continues.
             let draining = droplet.draining().map(|operation| (operation.draining(), operation.at));
             let pending = || Some((droplet.pending_tag()?.clone(), droplet.pending()?.at));
-            let is_removal = draining.is_some();
+            let is_removal = draining.is_some() || droplet.finishing().is_some();
             let Some((tag, since)) = draining.or_else(pending) else {
                 rolling.extend(observation.member(droplet.id).map(|member| (work, member)));
                 continue;
@@ -121,7 +122,7 @@ impl<C: Cloud> Run<C> {
             |is: fn(&DropletResult) -> bool| results.iter().zip(&are_released).any(|(r, of)| *of && is(r));
         if let Some(rollout) = rollout.as_ref().filter(|_| any_released(is_broken)) {
             results.extend(self.handle_broken(rollout).await);
-        } else if any_released(|result| result.as_ref().is_ok_and(|done| done.is(REMOVED))) {
+        } else if any_released(|result| result.as_ref().is_ok_and(|done| done.is(REMOVED) || done.is(FINISHING))) {
             self.set_release_result(Some(FailureClass::Boot));
         }
         results.extend(

@@ -52,14 +52,14 @@ fn next_action(PlanContext { observation, spec, policy, options }: &PlanContext<
 pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
     let action = next_action(context)?;
-    let (base, balancer) = (observation.require_base(spec)?, observation.require_load_balancer(spec)?);
+    let (base, intake) = (observation.require_base(spec)?, observation.require_intake(spec)?);
     let text = NextStep::Do(action.clone()).describe(observation, spec);
     let mut plan = context.plan_one(Change::Replace, base, text, Vec::new());
     match (action, Rollout::running(observation, spec, policy)) {
         (StepAction::Add { version, replaced, .. }, Some(rollout)) => {
             let new = successors(&replaced, &rollout, |_| OperationTag::placeholder(observation.at))?;
-            let project = spec.clone.project.as_ref().or(balancer.project.as_ref());
-            plan.requests = with_lock(new.iter().flat_map(|(new, _)| addition_requests(new, balancer, project)));
+
+            plan.requests = with_lock(new.iter().flat_map(|(new, _)| addition_requests(new, intake, spec)));
             plan.droplets = PlannedDroplets::New {
                 region: new[0].0.region.clone(),
                 names: new.into_iter().map(|(new, _)| new.name).collect(),
@@ -69,7 +69,7 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
             };
         }
         (StepAction::Remove(ids) | StepAction::Discard(ids), _) => {
-            plan.requests = with_lock(ids.iter().flat_map(|id| removal_requests(*id, balancer)));
+            plan.requests = with_lock(ids.iter().flat_map(|id| removal_requests(*id, intake)));
             let clones = ids.iter().filter_map(|id| observation.member(*id)).map(PlannedDroplet::new).collect();
             plan.droplets = PlannedDroplets::Existing { clones };
         }

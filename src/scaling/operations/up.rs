@@ -7,11 +7,12 @@ use tokio::time::{sleep, timeout};
 
 use crate::cloud::{ApiRequest, Cloud, CloudError, CloudErrorKind, NewDroplet};
 use crate::cluster::{
-    ClusterSpec, Cost, Droplet, DropletId, FailureClass, Image, LoadBalancer, MAX_NEW_DROPLETS, Membership,
-    Observation, OperationTag, Role, elapsed, free_clone_names,
+    ClusterSpec, Cost, Droplet, DropletId, FailureClass, Image, Intake, MAX_NEW_DROPLETS, Membership, Observation,
+    OperationTag, Role, elapsed, free_clone_names,
 };
 use crate::findings::firewall_gaps;
 use crate::policy::{NotRemovable, Refusal, ScalingAction};
+use crate::scaling::jobs::FINISHING;
 use crate::scaling::plan::{PlanContext, PlannedDroplets, format_price, with_lock};
 use crate::scaling::removal::{KEPT, REMOVED};
 use crate::scaling::result::{Achievement, Done, DropletResult, HOW_TO_FINISH, Stop};
@@ -47,7 +48,7 @@ const CREATING: Achievement = Achievement::unfinished([
 pub fn plan(count: usize, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, .. } = context;
     let base = &observation.require_base(spec)?.droplet;
-    let balancer = observation.require_load_balancer(spec)?;
+    let intake = observation.require_intake(spec)?;
     let being_created: Vec<String> = observation.being_created().map(|member| member.droplet.name.clone()).collect();
     if being_created.len() >= MAX_NEW_DROPLETS {
         return Err(Refusal::BeingCreated { droplets: being_created });
@@ -68,15 +69,20 @@ pub fn plan(count: usize, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let new = new.collect::<Result<Vec<NewDroplet>, Refusal>>()?;
     let limit = (count > free).then_some(limit);
     warnings.extend(limit.as_ref().map(|limit| format!("only {} of {count} clones can be added: {limit}", new.len())));
-    if balancer.vpc.is_some() && new[0].vpc.is_some() && balancer.vpc != new[0].vpc {
+    if intake
+        .load_balancer()
+        .and_then(|balancer| balancer.vpc.as_ref())
+        .zip(new[0].vpc.as_ref())
+        .is_some_and(|(a, b)| a != b)
+    {
         warnings.push("clones and load balancer are in different VPCs and may not reach each other".to_owned());
     }
     warnings.extend(firewall_gaps(observation, spec).map(|gap| gap.text()));
     if !spec.clone.monitoring {
         warnings.push("clones get no metrics agent, so their load and memory will be unknown".to_owned());
     }
-    let project = spec.clone.project.as_ref().or(balancer.project.as_ref());
-    let additions = new.iter().flat_map(|new| addition_requests(new, balancer, project));
+
+    let additions = new.iter().flat_map(|new| addition_requests(new, intake, spec));
     let NewDroplet { size, region, .. } = new[0].clone();
     let image = observation.snapshot.as_ref().map(|snapshot| snapshot.name.clone()).unwrap_or_default();
     let price = observation.clone_price(spec);
@@ -149,7 +155,7 @@ pub fn droplet_from(
 }
 
 /// The requests that add a clone.
-pub fn addition_requests(new: &NewDroplet, balancer: &LoadBalancer, project: Option<&String>) -> Vec<ApiRequest> {
+pub fn addition_requests(new: &NewDroplet, intake: Intake<'_>, spec: &ClusterSpec) -> Vec<ApiRequest> {
     let placeholder = |tag: &String| match OperationTag::parse_pending(tag) {
         Some(_) => "<pending>".to_owned(),
         None => tag.clone(),
@@ -158,12 +164,14 @@ pub fn addition_requests(new: &NewDroplet, balancer: &LoadBalancer, project: Opt
     let user_data =
         new.user_data.as_ref().filter(|text| !text.is_empty()).map(|text| format!("<{} bytes>", text.len()));
     let mut requests = vec![ApiRequest::create_droplet(&NewDroplet { user_data, tags, ..new.clone() })];
-    match &balancer.membership {
-        Membership::ById => requests.push(ApiRequest::attach(&balancer.id, &["<clone>"])),
-        Membership::ByTag(tag) if !new.tags.contains(tag) => requests.extend(ApiRequest::add_tag(tag, "<clone>")),
-        Membership::ByTag(_) => {}
+    match intake {
+        Intake::ById(balancer) => requests.push(ApiRequest::attach(&balancer.id, &["<clone>"])),
+        Intake::ByTag(_, tag) if !new.tags.iter().any(|other| other == tag) => {
+            requests.extend(ApiRequest::add_tag(tag, "<clone>"));
+        }
+        Intake::ByTag(..) | Intake::Jobs => {}
     }
-    requests.extend(project.map(|project| ApiRequest::assign_to_project(project, "<clone>")));
+    requests.extend(intake.project(spec).map(|project| ApiRequest::assign_to_project(project, "<clone>")));
     requests.push(ApiRequest::delete_tag("<pending>"));
     requests
 }
@@ -325,17 +333,12 @@ impl<C: Cloud> DropletWork<'_, C> {
         let observation = self.read_cluster().await?;
         self.check_maximum(&observation, clone)?;
         let droplet = self.require_ours(clone).await?.unwrap_or(droplet);
-        let balancer = observation.require_load_balancer(&self.run.spec).map_err(Refusal::from)?;
-        Box::pin(self.run_check(&droplet)).await?;
-        self.enter(Phase::Attach);
-        self.attach(balancer, &droplet).await?;
-        self.enter(Phase::Health);
-        let mut remark = self.wait_for_health(balancer, &droplet, &observation).await?;
+        let intake = observation.require_intake(&self.run.spec).map_err(Refusal::from)?;
+        let mut remark = Box::pin(self.join(intake, &droplet, &observation)).await?;
         if let Some(unknown) = remark.as_ref().filter(|_| self.run.is_release()) {
             return Err(Stop::failed(FailureClass::Health, format!("{}: {unknown}", clone.name)));
         }
-        let project = self.run.spec.clone.project.as_ref().or(balancer.project.as_ref());
-        if let Some(project) = project
+        if let Some(project) = intake.project(&self.run.spec)
             && !self.run.attempt(self.run.cloud.assign_to_project(project, clone.id)).await
             && self.run.spec.clone.project.is_some()
         {
@@ -393,7 +396,7 @@ impl<C: Cloud> DropletWork<'_, C> {
     /// Removes a clone that is not in service, or fails and says what remains.
     pub async fn undo_addition(&self, clone: &TaggedClone) -> DropletResult {
         let done = match self.remove_addition(clone).await {
-            Ok(()) => Done::new(&clone.name, REMOVED),
+            Ok(achievement) => Done::new(&clone.name, achievement),
             Err(Stop::Refused(refusal)) => {
                 // It was protected or changed manually. From now on it is reported like any other clone.
                 self.delete_pending_tag(clone).await;
@@ -409,9 +412,15 @@ impl<C: Cloud> DropletWork<'_, C> {
     }
 
     /// Keeps the pending tag of a droplet that cannot be found: it may reappear. Unused tags are deleted later.
-    async fn remove_addition(&self, clone: &TaggedClone) -> Result<(), Stop> {
-        if self.check_removable(clone).await?.is_none() {
-            return Ok(());
+    async fn remove_addition(&self, clone: &TaggedClone) -> Result<Achievement, Stop> {
+        let Some(droplet) = self.check_removable(clone).await? else { return Ok(REMOVED) };
+        // It takes jobs as soon as it has booted, even if it fails its check.
+        if self.may_have_jobs(&droplet) {
+            if self.run.spec.lacks_drain() {
+                return Err(Refusal::NoDrainCommand.into());
+            }
+            self.tell_to_finish(&droplet).await?;
+            return Ok(FINISHING);
         }
         self.enter(Phase::Detach);
         let observation = self.read_cluster().await?;
@@ -421,7 +430,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         self.delete(clone, observation.load_balancer.as_ref()).await?;
         self.enter(Phase::Cleanup);
         self.delete_pending_tag(clone).await;
-        Ok(())
+        Ok(REMOVED)
     }
 
     /// Removes the pending tag. If one request created two droplets, the tag is the only trace of the other one and stays.

@@ -83,7 +83,7 @@ impl World {
     }
 
     /// Starts or stops a program that keeps a vCPU busy.
-    pub(crate) fn toggle_runaway(&mut self, id: u64) {
+    pub fn toggle_runaway(&mut self, id: u64) {
         if let Some(droplet) = self.droplets.get_mut(&id) {
             droplet.machine.runaway_since_s = droplet.machine.runaway_since_s.xor(Some(self.now_ms / 1000));
         }

@@ -30,7 +30,11 @@ pub fn first_metric(context: &Context) -> Metric {
 fn metrics(context: &Context) -> Vec<Metric> {
     let decisive: Vec<Metric> = context.cluster.policy.metrics().collect();
     let has_history = |metric: &Metric| context.cluster.history.cluster.contains_key(metric);
-    Metric::ALL.into_iter().filter(|metric| decisive.contains(metric) || has_history(metric)).collect()
+    Metric::ALL
+        .into_iter()
+        .chain(context.cluster.policy.own_metrics.keys().copied())
+        .filter(|metric| decisive.contains(metric) || has_history(metric))
+        .collect()
 }
 
 impl ChartPage {

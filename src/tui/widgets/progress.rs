@@ -75,7 +75,8 @@ fn reconstruct(lock: &Lock, members: &[Member]) -> OperationState {
     // Nobody works on a clone that was left to DigitalOcean.
     let is_left = |member: &Member| member.droplet.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some());
     let added: Vec<&Member> = members.iter().filter(|member| member.is_pending() && !is_left(member)).collect();
-    let removed: Vec<&Member> = members.iter().filter(|member| member.is_draining()).collect();
+    let removed: Vec<&Member> =
+        members.iter().filter(|member| member.is_draining() && !member.is_finishing()).collect();
     let (kind, affected) = match (added.is_empty(), removed.is_empty()) {
         (false, _) => (OperationKind::UP, added),
         (true, false) => (OperationKind::DOWN, removed),

@@ -7,6 +7,7 @@ use tokio::task::JoinError;
 
 use super::ClusterTask;
 use crate::cloud::Cloud;
+use crate::cluster::DropletId;
 use crate::policy::Refusal;
 use crate::scaling::{Change, Operation, OperationState, Outcome, has_unfinished, unfinished_clones};
 use crate::worker::operation::allows_next;
@@ -62,10 +63,19 @@ impl<C: Cloud> ClusterTask<'_, C> {
         true
     }
 
-    /// Without autoscaling, only what a person has requested here is continued: a release, and a clone that took long to create.
+    /// Without autoscaling, only what a person has requested here is continued: a release, a clone that took long to create,
+    /// and one that had to finish its jobs.
     pub(super) fn continue_requested(&mut self, evaluation: &Evaluation) {
         let ready = unfinished_clones(&evaluation.observation);
-        if self.state.operation.iter().flat_map(|operation| operation.left_to_cloud()).any(|id| ready.contains(&id)) {
+        let is_idle = |id: &DropletId| evaluation.observation.droplet(*id).is_some_and(|it| it.finishing().is_some());
+        let has_drained =
+            ready.iter().any(is_idle) && evaluation.observation.backoff(&self.state.spec.timing).is_none();
+        if self
+            .state
+            .operation
+            .as_ref()
+            .is_some_and(|last| has_drained || last.left_to_cloud().any(|id| ready.contains(&id)))
+        {
             self.start(Operation::requested(Change::Recover));
         } else if self.inbox.has_requested_release
             && let Some(plan) = evaluation.plan_requested_release(&self.state.spec)

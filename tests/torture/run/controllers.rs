@@ -105,7 +105,8 @@ impl Living {
 
     pub(super) fn cloud(&self) -> Arc<SimulatedCloud> {
         let clock = Skewed { clock: self.run.clock, by: SignedDuration::from_secs(self.actor.skew_s) };
-        Arc::new(SimulatedCloud::new(self.run.world.clone(), Arc::new(clock)).with_caller(self.caller))
+        let cloud = SimulatedCloud::new(self.run.world.clone(), Arc::new(clock));
+        Arc::new(cloud.with_caller(self.caller).with_hooks(Arc::new(self.run.workers.clone())))
     }
 
     fn spec(&self) -> Arc<ClusterSpec> {

@@ -1,16 +1,18 @@
 //! One run in virtual time, determined by its seed. `plan` chooses what happens, `chaos` lets requests fail and kills
 //! controllers, `controllers` runs dropscale, `old` imitates `scale.go`, `people` makes manual changes, `releases` asks for versions, and `checker` checks each
-//! step.
+//! step. Every fifth seed has `workers` instead of a load balancer, and `jobs` checks those.
 
 mod bounds;
 mod chaos;
 mod checker;
 mod controllers;
+mod jobs;
 mod old;
 mod people;
 mod plan;
 mod releases;
 mod settled;
+pub mod workers;
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,6 +25,7 @@ use jiff::Timestamp;
 use plan::Plan;
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
+use workers::{Queue, Workers};
 
 /// When each run starts, in seconds since 1970.
 const EPOCH: i64 = 1_780_000_000;
@@ -67,6 +70,8 @@ pub struct Tally {
     pub created: u64,
     /// Droplets that dropscale deleted.
     pub deleted: u64,
+    /// Droplets that were told to finish their jobs.
+    pub drained: u64,
     /// Requests for a version that ended with it in use.
     pub released: u64,
     /// Times that the advice for a blocked release was followed.
@@ -88,6 +93,7 @@ impl Tally {
             by_hand: self.by_hand + other.by_hand,
             created: self.created + other.created,
             deleted: self.deleted + other.deleted,
+            drained: self.drained + other.drained,
             released: self.released + other.released,
             freed: self.freed + other.freed,
             settled_after_s: self.settled_after_s.max(other.settled_after_s),
@@ -96,7 +102,7 @@ impl Tally {
     }
 }
 
-/// Runs the run of a seed. `verbose` prints each step.
+/// Makes the run of a seed. `verbose` prints each step.
 pub fn start(seed: u64, verbose: bool) -> Result<Tally, Broken> {
     let plan = Arc::new(Plan::of(seed));
     let checker = Arc::new(Mutex::new(Checker::of(&plan, verbose)));
@@ -131,6 +137,7 @@ struct RandomRun {
     world: SharedWorld,
     chaos: Arc<Mutex<Chaos>>,
     checker: Arc<Mutex<Checker>>,
+    workers: Workers,
 }
 
 impl RandomRun {
@@ -138,17 +145,22 @@ impl RandomRun {
         let clock = TokioClock::starting_at(Timestamp::from_second(EPOCH).unwrap());
         let world = SharedWorld::new(&plan.scenario, plan.seed, Arc::new(clock)).unwrap();
         let chaos = Arc::new(Mutex::new(Chaos::of(&plan)));
+        let workers = Workers::new(&world, Queue::default());
         world.with(|world| {
             plan.set_up(world);
             lock(&checker).begin(world);
             let fates = Arc::clone(&chaos);
             world.inject(move |call| lock(&fates).fate(call));
+            if plan.has_jobs() {
+                let queue = Arc::clone(&workers.queue);
+                return world.before_each_call(move |call, world| lock(&queue).before_call(call, world));
+            }
             let listener = Arc::clone(&checker);
             world.before_each_call(move |call, _| lock(&listener).before_call(call));
             let witness = Arc::clone(&checker);
             world.after_each_call(move |call, world| lock(&witness).after_call(call, world));
         });
-        Self { plan, clock, world, chaos, checker }
+        Self { plan, clock, world, chaos, checker, workers }
     }
 
     async fn run(self) -> Result<Tally, String> {
@@ -156,6 +168,9 @@ impl RandomRun {
             tokio::spawn(self.clone().act(index));
         }
         tokio::spawn(self.clone().meddle());
+        if self.plan.has_jobs() {
+            tokio::spawn(self.clone().vary_jobs());
+        }
         self.wait(self.plan.chaos).await?;
         lock(&self.chaos).end(self.plan.all_die);
         self.world.with(|world| {
@@ -168,7 +183,13 @@ impl RandomRun {
         let mut good = 0;
         loop {
             self.wait(CHECK_INTERVAL).await?;
-            let settled = self.world.with(|world| lock(&self.checker).check_settled(world));
+            let settled = self.world.with(|world| {
+                if self.plan.has_jobs() {
+                    self.check_jobs_settled(world)
+                } else {
+                    lock(&self.checker).check_settled(world)
+                }
+            });
             good = if settled.is_ok() { good + 1 } else { 0 };
             match settled {
                 Ok(()) if good > 1 => return Ok(self.tally(begin.elapsed())),
@@ -188,6 +209,9 @@ impl RandomRun {
             if let Some(what) = lock(&self.checker).broken() {
                 return Err(what.to_owned());
             }
+            if let Some(request) = lock(&self.workers.queue).killed.first() {
+                return Err(format!("{request} has interrupted a job"));
+            }
         }
         Ok(())
     }
@@ -198,6 +222,7 @@ impl RandomRun {
             calls: chaos.calls,
             faults: chaos.faults,
             deaths: chaos.deaths,
+            drained: lock(&self.workers.queue).idle_at.len() as u64,
             settled_after_s: settled_after.as_secs(),
             ..checker.tally()
         }

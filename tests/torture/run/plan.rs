@@ -10,6 +10,8 @@ use dropscale::policy::Policy;
 use dropscale::simulator::{Scenario, World};
 use fastrand::Rng;
 
+use super::jobs::LONGEST_JOB;
+
 /// The tag of a load balancer that selects droplets neither by id nor by the cluster's tag.
 pub const BALANCER_TAG: &str = "lb";
 
@@ -125,7 +127,8 @@ impl Plan {
                 rest: Duration::ZERO,
             },
         };
-        if rng.bool() { plan.with_releases(&mut rng) } else { plan }
+        let plan = if rng.bool() { plan.with_releases(&mut rng) } else { plan };
+        if seed % 5 == 4 { plan.with_jobs() } else { plan }
     }
 
     /// Adds a person who releases versions, and time for several of them.
@@ -160,6 +163,7 @@ impl Plan {
             + timing.backoff_max * 3
             + Duration::from_secs(3600)
             + self.scenario.boot.time * 2
+            + if self.has_jobs() { LONGEST_JOB * u32::try_from(replaced + 2).unwrap() } else { Duration::ZERO }
             + (timing.longest_operation() + self.scenario.boot.time) * u32::try_from(replaced).unwrap()
     }
 }

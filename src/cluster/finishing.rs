@@ -1,0 +1,75 @@
+//! Clones that finish their jobs before they are removed.
+//!
+//! An operation gives such a clone the finishing tag, and ends. The drain command runs without the lock. When it reports the clone idle,
+//! the clone also gets a draining tag with the same nonce. That is an ordinary unfinished removal, which any machine completes.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::{ClusterSpec, DRAIN_FAILED_TAG, Droplet, Member, Observation, OperationTag, Role, elapsed};
+
+/// How long a report that a clone is idle counts. Its workers may have been started again since.
+const IDLE_VALID_FOR: Duration = Duration::from_secs(600);
+
+/// The reason why a finishing clone needs a person.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "each text says what the variant means")]
+pub enum StuckDrain {
+    #[error("`clone.drain` fails")]
+    Fails,
+    #[error("`clone.drain_timeout` has passed")]
+    TimedOut,
+    #[error("`clone.drain` is not set")]
+    NoCommand,
+    #[error("the removal was overridden by a change of tags or by `protect`")]
+    Kept,
+}
+
+impl Droplet {
+    /// The operation that told it to finish its jobs.
+    pub(crate) fn finishing(&self) -> Option<OperationTag> {
+        self.tags.iter().find_map(|tag| OperationTag::parse_finishing(tag))
+    }
+
+    /// Returns true if the drain command has recently reported it idle.
+    pub(crate) fn is_reported_idle(&self, now: Timestamp) -> bool {
+        let reports = self.draining().zip(self.finishing());
+        reports.is_some_and(|(idle, asked)| idle.nonce == asked.nonce && elapsed(idle.at, now) <= IDLE_VALID_FOR)
+    }
+
+    /// Returns true if a person has made sure that no removal of it continues.
+    pub(crate) fn is_kept(&self, spec: &ClusterSpec) -> bool {
+        self.is_protected(spec) || !self.has_tag(&spec.tag) || self.tags.iter().any(|tag| spec.is_base_tag(tag))
+    }
+}
+
+impl Member {
+    /// Returns true while its removal waits for its jobs. No operation has anything to do with it meanwhile.
+    pub(crate) fn is_finishing(&self) -> bool {
+        let droplet = &self.droplet;
+        self.role == Role::Clone && droplet.finishing().is_some() && droplet.draining().is_none() && !self.is_pending()
+    }
+}
+
+impl Observation {
+    pub(crate) fn finishing(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| member.is_finishing())
+    }
+
+    /// Returns why a finishing clone will not be removed without help.
+    pub(crate) fn stuck_drain(&self, member: &Member, spec: &ClusterSpec) -> Option<StuckDrain> {
+        let since = member.droplet.finishing().filter(|_| member.is_finishing())?.at;
+        if member.droplet.is_kept(spec) {
+            Some(StuckDrain::Kept)
+        } else if member.is_off() {
+            None
+        } else if spec.clone.drain.is_empty() {
+            Some(StuckDrain::NoCommand)
+        } else if member.droplet.has_tag(DRAIN_FAILED_TAG) {
+            Some(StuckDrain::Fails)
+        } else {
+            (elapsed(since, self.at) > spec.clone.drain_timeout).then_some(StuckDrain::TimedOut)
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Lets a clone finish its jobs before it is removed. `cluster::finishing` explains the tags.
+
+use std::time::Duration;
+
+use super::Phase;
+use super::result::{Achievement, Done, Stop};
+use super::run::Remains;
+use super::work::{DropletWork, TaggedClone};
+use crate::cloud::{Cloud, CloudError};
+use crate::cluster::{ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, Member, Observation, OperationTag};
+use crate::hook::{HookCall, HookError};
+use crate::observe::call_for;
+
+/// A later operation removes the clone.
+pub const FINISHING: Achievement =
+    Achievement::unfinished(["will be removed after its last job", "will be removed after their last jobs"]);
+
+/// The exit code by which the drain command says that jobs are still running: `EX_TEMPFAIL`.
+const BUSY: i32 = 75;
+
+/// A command that waits by itself may take this long even if `clone.drain_timeout` is shorter.
+const SHORTEST_LIMIT: Duration = Duration::from_secs(60);
+
+impl<C: Cloud> DropletWork<'_, C> {
+    /// Returns true if deleting this droplet could interrupt a job.
+    pub fn may_have_jobs(&self, droplet: &Droplet) -> bool {
+        let has_run = droplet.status != DropletStatus::New && !is_off(droplet);
+        !self.run.spec.has_load_balancer() && has_run && !droplet.is_reported_idle(self.run.cloud.clock().now())
+    }
+
+    /// Returns true if the drain command has to report this droplet idle first. Without one, only a person can have asked for its removal.
+    pub fn must_drain(&self, droplet: &Droplet) -> bool {
+        self.may_have_jobs(droplet) && (!self.run.spec.lacks_drain() || droplet.finishing().is_some())
+    }
+
+    /// Tells a clone to finish its jobs instead of removing it. Returns `None` if the removal can go on now.
+    pub async fn postpone_removal(&self, clone: &TaggedClone) -> Result<Option<Done>, Stop> {
+        if self.run.spec.has_load_balancer() {
+            return Ok(None);
+        }
+        let Some(droplet) = self.read(|| self.run.cloud.droplet(clone.id)).await? else { return Ok(None) };
+        let is_told = droplet.finishing().is_some();
+        // The undoing of an addition can be interrupted while the clone has both tags.
+        let is_postponed = self.must_drain(&droplet) || (is_told && droplet.draining().is_none());
+        if !is_postponed {
+            return Ok(None);
+        }
+        match self.require_removable(&droplet, clone) {
+            // The rest of the removal takes its tag away.
+            Err(_) if self.run.is_recovery() && !is_told => return Ok(None),
+            Err(refusal) if !is_told => return Err(refusal.into()),
+            _ if self.run.is_recovery() => {}
+            _ => self.check_minimum(&*self.read_cluster().await?, clone.id)?,
+        }
+        self.tell_to_finish(&droplet).await?;
+        Ok(Some(Done::new(&clone.name, FINISHING)))
+    }
+
+    /// Gives a clone the finishing tag, in place of those of other operations. Waits until lists show that, because the next removal
+    /// must not count on this clone.
+    pub async fn tell_to_finish(&self, droplet: &Droplet) -> Result<(), Stop> {
+        self.enter(Phase::Mark);
+        if droplet.finishing().is_none() {
+            self.tag(&self.run.operation_tag(self.index).finishing(), droplet.id).await?;
+        }
+        self.set_remains(Some(Remains::Visible));
+        let is_other = |tag: &&String| OperationTag::is_unfinished(tag) && OperationTag::parse_finishing(tag).is_none();
+        for tag in droplet.tags.iter().filter(is_other) {
+            self.change(|| self.run.cloud.untag_droplet(tag, droplet.id)).await?;
+        }
+        let is_listed = |seen: &Observation| seen.member(droplet.id).is_none_or(Member::is_finishing);
+        self.read_cluster_until(|seen| {
+            is_listed(seen) || seen.droplet(droplet.id).is_some_and(|it| it.is_reported_idle(seen.at))
+        })
+        .await
+        .map(drop)
+    }
+}
+
+fn is_off(droplet: &Droplet) -> bool {
+    matches!(droplet.status, DropletStatus::Off | DropletStatus::Archive)
+}
+
+/// Runs the drain command for a finishing clone once, and stores its answer as a tag. This needs no lock: the removal checks everything
+/// again. Returns true if the clone is idle.
+pub async fn ask_if_idle(cloud: &impl Cloud, spec: &ClusterSpec, droplet: &Droplet) -> Result<bool, CloudError> {
+    let limit = spec.clone.drain_timeout.max(SHORTEST_LIMIT);
+    let call = HookCall { limit, has_output: true, ..call_for(droplet, &spec.clone.drain) };
+    // Powering it off is how a person gives its jobs up.
+    let answer = if is_off(droplet) { Ok(String::new()) } else { cloud.hooks().run(call).await };
+    let had_failed = droplet.has_tag(DRAIN_FAILED_TAG);
+    match answer {
+        Ok(_) => return report_idle(cloud, spec, droplet).await,
+        Err(HookError::Failed { code: Some(BUSY), .. }) if had_failed => {
+            cloud.untag_droplet(DRAIN_FAILED_TAG, droplet.id).await?;
+        }
+        // The time in the finishing tag shows a timeout.
+        Err(HookError::Failed { code: Some(BUSY), .. } | HookError::TimedOut) => {}
+        Err(_) if had_failed => {}
+        Err(error) => {
+            tracing::warn!(cluster = spec.name, "clone.drain failed for {}: {error}", droplet.name);
+            cloud.add_tag(DRAIN_FAILED_TAG, droplet.id).await?;
+        }
+    }
+    Ok(false)
+}
+
+async fn report_idle(cloud: &impl Cloud, spec: &ClusterSpec, asked: &Droplet) -> Result<bool, CloudError> {
+    // The command may have run for hours.
+    let droplet = cloud.droplet(asked.id).await?;
+    let is_unchanged =
+        droplet.finishing() == asked.finishing() && is_off(&droplet) >= is_off(asked) && !droplet.is_kept(spec);
+    let Some(operation) = droplet.finishing().filter(|_| is_unchanged) else { return Ok(false) };
+    if droplet.draining().is_none() {
+        cloud.add_tag(&OperationTag { at: cloud.clock().now(), ..operation }.draining(), droplet.id).await?;
+    }
+    Ok(true)
+}

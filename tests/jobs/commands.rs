@@ -1,0 +1,94 @@
+//! The real program on a cluster without a load balancer.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use dropscale::simulator::Flaw;
+use serde_json::Value;
+
+use super::configuration;
+use crate::simulated_api::{Api, scenario};
+
+pub const QUICK: &str = "timing = { poll = '1s', metrics_step = '1s', lock_settle = '10ms', step_poll = '50ms' }";
+
+/// The program with the configuration in this folder.
+pub fn program(home: &Path, api: &Api, arguments: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
+    command
+        .env_clear()
+        .env("HOME", home)
+        .env("PATH", std::env::var_os("PATH").unwrap())
+        .env("API_TOKEN", "dop_v1_0123");
+    command.args(["--api-url", &api.url, "--config"]).arg(home.join("config.toml")).args(arguments);
+    command
+}
+
+fn run(home: &Path, api: &Api, line: &str) -> (i32, Value) {
+    let output = program(home, api, &line.split(' ').collect::<Vec<_>>()).output().unwrap();
+    (output.status.code().unwrap(), serde_json::from_slice(&output.stdout).unwrap())
+}
+
+#[test]
+fn init_creates_no_load_balancer_and_doctor_asks_for_the_drain_command() {
+    let mut plain = scenario(0, 0.1);
+    plain.cluster.plain = true;
+    plain.snapshot.time = Duration::ZERO;
+    let (api, home) = (Api::of(&plain), tempfile::tempdir().unwrap());
+    let (code, created) = run(home.path(), &api, "init --yes --no-load-balancer");
+    assert_eq!((code, &created["load_balancer"]), (0, &Value::Null), "{created}");
+    assert_eq!(api.world.with(|world| world.balancers().len()), 0);
+    let (code, found) = run(home.path(), &api, "doctor");
+    assert!(code == 1 && found.to_string().contains("`clone.drain` is not set"), "{found}");
+    let file = home.path().join("config.toml");
+    fs::write(
+        &file,
+        fs::read_to_string(&file).unwrap().replace("# clone.", "clone.").replace("# metrics.", "metrics."),
+    )
+    .unwrap();
+    let found = run(home.path(), &api, "doctor").1.to_string();
+    for problem in ["not an executable file", "cannot run `clone.check`", "cannot rely on the metric backlog"] {
+        assert!(found.contains(problem), "{found}");
+    }
+}
+
+#[test]
+fn down_waits_for_the_jobs_and_no_program_gets_the_token() {
+    let (api, home) = (Api::new(2, 0.1), tempfile::tempdir().unwrap());
+    // It is busy once, and fails for web001 until that is allowed.
+    let drain = "env >> ~/env; test $DROPSCALE_DROPLET = web002 -o -e ~/allowed || exit 1; mkdir ~/$DROPSCALE_DROPLET && exit 75; true";
+    let settings = format!(
+        "{QUICK}\nclone.drain = ['sh', '-c', '{drain}']\nmetrics.backlog = {{ command = ['sh', '-c', 'env >> ~/env; echo 6'], per_droplet = 2 }}"
+    );
+    fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+    let run = |line| run(home.path(), &api, line);
+    assert_eq!(run("status").1["clusterMetrics"]["metrics"]["backlog"]["value"], 2.0);
+    let (code, removed) = run("down --yes");
+    assert_eq!((code, removed["msg"].as_str()), (0, Some("web002 was removed")), "{removed}");
+    let (code, failed) = run("down --yes");
+    assert!(code == 1 && failed.to_string().contains("because `clone.drain` fails"), "{failed}");
+    assert_eq!(api.droplets(), ["base", "web001"]);
+    fs::write(home.path().join("allowed"), "").unwrap();
+    for expected in [2, 1] {
+        run("doctor --fix --yes");
+        assert_eq!(api.droplets().len(), expected);
+    }
+    let variables = fs::read_to_string(home.path().join("env")).unwrap();
+    assert!(variables.contains("DROPSCALE_DROPLET=web002") && !variables.contains("dop_v1"), "{variables}");
+    let (code, refused) = run("detach base --yes");
+    assert!(code != 0 && refused.to_string().contains("the cluster has none"), "{refused}");
+}
+
+#[test]
+fn deploy_and_a_rehearsal_succeed() {
+    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+    api.world.with(|world| world.add_snapshot("next", Flaw::None));
+    let settings = format!("{QUICK}\ntarget.cpu = 60\nclone = {{ drain = 'true', check = 'true' }}");
+    fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+    for line in ["deploy next --yes", "doctor --rehearse --yes"] {
+        let (code, document) = run(home.path(), &api, line);
+        assert_eq!(code, 0, "{line}: {document}");
+        assert_eq!(api.droplets(), ["base", "web002"]);
+    }
+}

@@ -1,0 +1,189 @@
+//! No removal interrupts a job.
+
+use std::future::pending;
+use std::sync::Arc;
+
+use dropscale::cluster::PROTECT_TAG;
+use dropscale::scaling::{Change, Outcome};
+use dropscale::simulator::World;
+use tokio::time::sleep;
+
+use super::{BACKLOG, workers};
+use crate::release::driver::MINUTE;
+use crate::scaling::bench::{Bench, pending as operation};
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_drains_for_hours_without_the_lock_while_scaling_up_goes_on() {
+    for waits in [false, true] {
+        let bench = workers(2, BACKLOG);
+        let mut controller = bench.controller();
+        bench.queue().waits = waits;
+        bench.set_backlog("16");
+        let seen = bench.autoscale(&mut controller, MINUTE * 30).await;
+        assert_eq!((bench.finishing(), seen.observation.lock()), (vec!["web002".to_owned()], None));
+        assert_eq!((seen.decision.serving, seen.decision.count), (2, 3));
+        bench.reports("web002 is finishing its jobs").await;
+        bench.set_backlog("800");
+        let seen = bench.autoscale(&mut controller, MINUTE * 10).await;
+        assert_eq!((seen.decision.serving, seen.decision.count), (5, 6), "it counts for the maximum");
+        bench.set_backlog("40");
+        bench.autoscale(&mut controller, MINUTE * 120).await;
+        assert_eq!(bench.finishing(), ["web002"]);
+        bench.autoscale(&mut controller, MINUTE * 40).await;
+        assert_eq!(bench.names(), ["web001", "web003", "web004", "web005"]);
+        assert_eq!(bench.traces(), [""; 0]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_finishing_clone_does_not_count_for_the_minimum() {
+    let mut bench = workers(2, BACKLOG);
+    bench.configure().min = 2;
+    assert!(matches!(bench.down_by(2).await.outcome, Some(Outcome::Refused(_))));
+    assert!(matches!(bench.down().await.outcome, Some(Outcome::Refused(_))));
+    assert_eq!(bench.finishing(), ["web002"]);
+    bench.configure().min = 3;
+    bench.set_backlog("0");
+    bench.autoscale(&mut bench.controller(), MINUTE * 10).await;
+    assert_eq!(bench.names(), ["web001", "web002", "web003"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_command_stops_removals_on_every_machine_until_it_works() {
+    let bench = workers(3, BACKLOG);
+    let mut controller = bench.controller();
+    (bench.queue().broken, bench.queue().job_time) = (vec!["drain"], MINUTE);
+    bench.down().await;
+    bench.set_backlog("0");
+    let seen = bench.autoscale(&mut controller, MINUTE * 60).await;
+    assert_eq!((bench.count(), bench.finishing().len()), (4, 1));
+    assert!(
+        seen.decision.to_string().contains("removals have stopped, because web003 did not drain"),
+        "{}",
+        seen.decision
+    );
+    bench.reports("Warning: web003 did not drain and is still billed ($6/mo), because `clone.drain` fails").await;
+    bench.queue().broken.clear();
+    bench.autoscale(&mut controller, MINUTE * 15).await;
+    assert_eq!(bench.count(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_the_timeout_a_clone_stays_until_a_person_powers_it_off() {
+    let mut bench = workers(2, BACKLOG);
+    Arc::make_mut(&mut bench.spec).clone.drain_timeout = MINUTE * 5;
+    let mut controller = bench.controller();
+    bench.queue().waits = true;
+    bench.down().await;
+    bench.set_backlog("0");
+    bench.autoscale(&mut controller, MINUTE * 60).await;
+    assert_eq!((bench.count(), bench.finishing().len()), (3, 1));
+    bench.reports("because `clone.drain_timeout` has passed").await;
+    bench.by_hand("web002", World::power_off);
+    bench.autoscale(&mut controller, MINUTE * 3).await;
+    assert_eq!(bench.names(), ["web001"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_the_command_only_a_person_removes_clones() {
+    let mut bench = workers(1, BACKLOG);
+    Arc::make_mut(&mut bench.spec).clone.drain.clear();
+    bench.set_backlog("0");
+    let seen = bench.autoscale(&mut bench.controller(), MINUTE * 60).await;
+    assert!(seen.decision.to_string().contains("without `clone.drain`"), "{}", seen.decision);
+    bench.queue().broken = vec!["check"];
+    assert!(matches!(bench.up().await.outcome, Some(Outcome::Failed(_) | Outcome::Done(_))));
+    assert_eq!((bench.names().len(), bench.queue().killed.len()), (2, 0), "not even one that fails its first check");
+    bench.queue().broken.clear();
+    bench.refuses("a", "without `clone.drain`").await;
+    assert!(bench.down().await.outcome.unwrap().is_done());
+    assert_eq!(bench.names(), ["web001"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_clone_that_fails_its_check_finishes_its_jobs_too() {
+    let bench = workers(2, BACKLOG);
+    let break_it = async {
+        sleep(MINUTE / 4).await;
+        bench.by_hand("web003", |world, id| world.set_unhealthy(id, true));
+    };
+    let (up, ()) = tokio::join!(bench.up(), break_it);
+    assert!(up.outcome.unwrap().text().contains("web003 will be removed after its last job"));
+    bench.autoscale(&mut bench.controller(), MINUTE * 190).await;
+    assert_eq!(bench.names(), ["web001", "web002"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn recovery_does_not_trust_a_draining_tag_or_an_old_report() {
+    let tag = |bench: &Bench, tag: String| {
+        bench.by_hand("web001", |world, id| world.create_tag(&tag).and_then(|()| world.tag_droplet(&tag, id)).unwrap());
+    };
+    for is_reported in [false, true] {
+        let bench = workers(1, BACKLOG);
+        tag(&bench, operation(3600).draining());
+        if is_reported {
+            tag(&bench, operation(3600).draining().replace("draining", "finishing"));
+        }
+        bench.run(Change::Recover).await;
+        assert_eq!((bench.finishing().len(), bench.queue().killed.len()), (1, 0));
+        assert_eq!(bench.look().await.unfinished().count(), 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_is_protected_meanwhile_stays() {
+    let bench = workers(1, BACKLOG);
+    let mut controller = bench.controller();
+    bench.queue().waits = true;
+    bench.down().await;
+    bench.set_backlog("0");
+    bench.autoscale(&mut controller, MINUTE * 5).await;
+    bench.by_hand("web001", |world, id| {
+        world.create_tag(PROTECT_TAG).and_then(|()| world.tag_droplet(PROTECT_TAG, id)).unwrap();
+
+    });
+    bench.autoscale(&mut controller, MINUTE * 200).await;
+    assert_eq!(bench.names(), ["web001"]);
+    bench.reports("start the workers again, and end the removal with `doctl compute droplet untag").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn single_runs_complete_a_removal_however_rare_they_are() {
+    let bench = workers(1, BACKLOG);
+    bench.set_backlog("0");
+    bench.down().await;
+    for _ in 0..5 {
+        let mut controller = bench.controller();
+        let evaluation = controller.evaluate().await.unwrap();
+        controller.act(&evaluation, Arc::new(|_| {}), pending()).await;
+        drop(controller);
+        sleep(MINUTE * 60).await;
+    }
+    assert_eq!((bench.count(), bench.queue().killed.len()), (1, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_job_and_no_clone_is_lost_wherever_a_removal_is_killed() {
+    let removal = async |bench: &Bench| {
+        bench.queue().job_time = MINUTE;
+        bench.set_backlog("0");
+        let down = bench.down().await;
+        let mut controller = bench.controller();
+        while bench.count() > 1 {
+            if let Ok(evaluation) = controller.evaluate().await {
+                controller.act(&evaluation, Arc::new(|_| {}), pending()).await;
+            }
+            sleep(MINUTE).await;
+        }
+        down
+    };
+    let whole = workers(1, BACKLOG);
+    removal(&whole).await;
+    for number in 1..=whole.calls() as u64 {
+        let bench = workers(1, BACKLOG);
+        Box::pin(bench.kill_at(number, number % 2 == 0, removal(&bench))).await;
+        bench.world.with(World::clear_injection);
+        bench.autoscale(&mut bench.controller(), MINUTE * 20).await;
+        assert_eq!(bench.count(), 1, "killed at request {number}");
+    }
+}

@@ -1,0 +1,45 @@
+//! `clone.check` is the health check.
+
+use std::sync::Arc;
+
+use dropscale::cluster::Health;
+
+use super::{BACKLOG, workers};
+use crate::release::driver::MINUTE;
+use crate::scaling::bench::Bench;
+
+fn replacing() -> Bench {
+    let bench = workers(2, &format!("{BACKLOG}\nreplace_unhealthy_after = '5m'"));
+    bench.queue().job_time = MINUTE;
+    bench
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_keeps_failing_is_replaced() {
+    let bench = replacing();
+    bench.by_hand("web001", |world, id| world.set_unhealthy(id, true));
+    bench.reports("web001 fails `clone.check`").await;
+    bench.autoscale(&mut bench.controller(), MINUTE * 30).await;
+    assert_eq!(bench.names(), ["web002", "web003"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_replaced_while_most_droplets_fail() {
+    let bench = replacing();
+    bench.queue().broken = vec!["check"];
+    bench.autoscale(&mut bench.controller(), MINUTE * 60).await;
+    assert_eq!((&bench.names()[..2], bench.finishing().len()), (&["web001".to_owned(), "web002".to_owned()][..], 0));
+    bench.reports("the check itself may be wrong: correct `clone.check`").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn health_is_unknown_if_the_check_is_absent_or_cannot_run() {
+    for check in [vec![], vec!["missing".to_owned()]] {
+        let mut bench = replacing();
+        Arc::make_mut(&mut bench.spec).clone.check.clone_from(&check);
+        let seen = bench.autoscale(&mut bench.controller(), MINUTE * 30).await;
+        assert!(seen.observation.members.iter().all(|member| member.health == Health::Unknown));
+        assert_eq!((bench.count(), bench.creates()), (3, 0));
+        assert_eq!(bench.findings().await.contains("cannot run `clone.check`"), !check.is_empty());
+    }
+}

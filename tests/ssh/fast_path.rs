@@ -1,0 +1,52 @@
+//! The service with a key that can only run the probe, as the manual shows it.
+
+use std::fs;
+use std::process::{Command, Stdio};
+
+use super::fleet::Fleet;
+
+/// Two droplets that accept nothing but the probe, in a cluster with the fast path.
+fn restricted() -> Option<Fleet> {
+    let fleet = Fleet::start(1)?;
+    let manual = include_str!("../../docs/fast-path.md");
+    let options = manual.lines().find_map(|line| line.strip_suffix("ssh-ed25519 AAAA…")).unwrap();
+    let options =
+        options.replace("/usr/local/bin/dropscale-probe", concat!(env!("CARGO_MANIFEST_DIR"), "/assets/probe.sh"));
+    for name in ["base", "web001"] {
+        fleet.write(&format!("{name}/keys"), &(options.clone() + &fs::read_to_string(fleet.path("key.pub")).unwrap()));
+    }
+    let config = fs::read_to_string(fleet.path("config.toml")).unwrap();
+    fleet.write("config.toml", &format!("{config}\nfast_path = true\ntarget.cpu = 60\nmin = 2"));
+    Some(fleet)
+}
+
+#[test]
+fn the_key_delivers_samples_and_runs_nothing_else() {
+    let Some(fleet) = restricted() else { return };
+    let (code, out, err) = fleet.run(&["top", "-o", "json"]);
+    assert!(code == 0 && out.matches("\"error\": null").count() == 2, "{out}{err}");
+    fleet.run(&["run", "--", "touch ~/ran"]);
+    assert!(!fleet.path("base/ran").exists());
+}
+
+#[test]
+fn the_service_says_when_its_key_is_refused() {
+    let Some(fleet) = restricted() else { return };
+    fleet.refuse_key("base");
+    fleet.refuse_key("web001");
+    fleet.spawn(&["auto", "--watch", "--every", "1s"]).expect("the fast path cannot read most droplets over SSH");
+}
+
+#[test]
+#[ignore = "keeps all processors busy for 40 seconds"]
+fn full_processors_double_the_cluster() {
+    let Some(fleet) = restricted() else { return };
+    let spin =
+        || Command::new("sh").args(["-c", "while kill -0 $PPID; do :; done"]).stderr(Stdio::null()).spawn().unwrap();
+    let spinners: Vec<_> = (0..std::thread::available_parallelism().unwrap().get()).map(|_| spin()).collect();
+    let mut service = fleet.spawn(&["auto", "--watch", "--every", "20s"]);
+    service.expect("most droplets are at their limit, needs 4 droplets");
+    for mut spinner in spinners {
+        spinner.kill().and_then(|()| spinner.wait()).unwrap();
+    }
+}

@@ -1,0 +1,156 @@
+//! The fast path, at the pace of a real account: samples every two minutes, and droplets that serve after 90 seconds.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dropscale::cluster::Droplet;
+use dropscale::config::parse_str;
+use dropscale::live::{LiveSink, LiveSource};
+use dropscale::scaling::OperationKind;
+use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::worker::{ClusterSetup, Setup, start};
+use futures::future::BoxFuture;
+use jiff::Timestamp;
+use tokio::time::{Instant, sleep};
+
+use super::{Stage, nonces, started};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// Droplets that never answer.
+struct Silence;
+
+impl LiveSource for Silence {
+    fn sample(&self, _: Droplet, _: LiveSink) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
+    }
+}
+
+/// Four droplets with this CPU usage, and a target of 60%.
+async fn steady(cpu: u32, settings: &str, can_log_in: bool) -> Stage {
+    let scenario = format!(
+        "description = 'steady'\nhistory = '{}'\ncluster.clones = 3\nboot = {{ time = '60s', ready_after = '20s', jitter = 0.0 }}\n\
+         load_balancer = {{ tag = 'web', healthy_after = '10s' }}\naccount.droplet_limit = 100\nworkload = {{ base = {}.0, noise = 0.03 }}",
+        if settings.contains("forecast") { "72h" } else { "2h" },
+        (cpu - 2) * 4
+    );
+    let clock = Arc::new(TokioClock::starting_at(Timestamp::from_second(1_763_985_600).unwrap()));
+    let world = SharedWorld::new(&Scenario::parse(&scenario, "steady").unwrap(), 7, clock.clone()).unwrap();
+    let text = format!(
+        "[clusters.web]\ntag = 'web'\nbase_droplet = 'web-base'\nsnapshot = 'web-snapshot'\nclone_prefix = 'web'\n\
+         load_balancer = 'web-lb'\ntarget.cpu = 60\n{settings}"
+    );
+    let config = parse_str(&text, "config.toml").unwrap().cluster().clone();
+    let cluster = ClusterSetup { spec: config.spec, policy: config.policy, auto: true };
+    let live: Arc<dyn LiveSource> = if can_log_in { Arc::new(world.clone()) } else { Arc::new(Silence) };
+    let cloud = Arc::new(SimulatedCloud::new(world.clone(), clock));
+    let handle =
+        start(Arc::clone(&cloud), Setup { live: Some(live), focus: None, ..Setup::new(vec![cluster], nonces()) });
+    sleep(MINUTE * 11).await;
+    Stage { world, cloud, handle }
+}
+
+impl Stage {
+    /// Returns the time until there are this many droplets, or until that many get requests.
+    async fn time_until(&self, count: usize, is_served: bool) -> u64 {
+        let since = Instant::now();
+        let served = |world: &mut World| {
+            let is_ready = |ready_at_ms: Option<i64>| ready_at_ms.is_some_and(|at| at + 10_000 <= world.now_ms());
+            world.droplets_tagged("web").iter().filter(|it| !is_served || is_ready(it.ready_at_ms)).count()
+        };
+        while self.world.with(served) < count {
+            assert!(since.elapsed() < MINUTE * 20, "{:#?}", self.cluster().events);
+            sleep(Duration::from_secs(1)).await;
+        }
+        since.elapsed().as_secs()
+    }
+
+    fn multiply_load(&self, factor: f64) {
+        self.world.with(|world| world.scale_load(factor));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_a_doubling_droplets_are_requested_within_40_seconds() {
+    for offset_s in (0..120).step_by(17) {
+        let mut times = Vec::new();
+        for settings in ["max = 20\nfast_path = true", "max = 20"] {
+            let stage = steady(55, settings, true).await;
+            sleep(Duration::from_secs(offset_s)).await;
+            stage.multiply_load(2.0);
+            let requested = stage.time_until(5, false).await;
+            times.push((requested, requested + stage.time_until(5, true).await));
+        }
+        println!("seconds until the request and until relief, with and without the fast path: {times:?}");
+        assert!(times[0].0 <= 40 && times[1].0 > 60, "{times:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn it_doubles_once_and_the_old_samples_of_the_api_do_not_undo_that() {
+    let stage = steady(55, "max = 40\nfast_path = true", true).await;
+    stage.multiply_load(2.0);
+    stage.time_until(8, false).await;
+    assert!(
+        stage.cluster().events.iter().any(|event| event.text().contains("most droplets are at their limit, needs 8"))
+    );
+    sleep(MINUTE * 9).await;
+    let events = stage.cluster().events;
+    assert_eq!(events.iter().filter(|event| event.text().contains("started: live CPU")).count(), 1, "{events:#?}");
+    assert_eq!(started(&stage.cluster(), OperationKind::DOWN), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn it_doubles_again_if_the_new_droplets_are_busy_too_up_to_the_maximum() {
+    let stage = steady(55, "max = 14\nfast_path = true", true).await;
+    stage.multiply_load(8.0);
+    stage.time_until(14, true).await;
+    sleep(MINUTE * 20).await;
+    assert_eq!(stage.droplets().len(), 14);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_runaway_droplet_is_no_reason() {
+    let stage = steady(55, "fast_path = true\nscale_up_after = '1h'", true).await;
+    let droplet = stage.droplets()[1];
+    stage.world.with(|world| world.toggle_runaway(droplet));
+    sleep(MINUTE * 10).await;
+    assert_eq!(stage.droplets().len(), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_ssh_the_ordinary_rule_works_with_a_notice() {
+    let stage = steady(55, "max = 20\nfast_path = true", false).await;
+    assert!(
+        stage
+            .cluster()
+            .findings
+            .iter()
+            .any(|finding| finding.text().contains("the fast path cannot read most droplets"))
+    );
+    stage.multiply_load(2.0);
+    assert!(stage.time_until(5, false).await > 60);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_day_of_steady_traffic_has_at_most_three_changes() {
+    let changes = changes_in_a_day(57, "").await;
+    assert!(changes <= 3, "{changes}");
+}
+
+/// The forecast lets the CPU usage come closest to the trigger.
+#[tokio::test(start_paused = true)]
+#[ignore = "takes minutes"]
+async fn a_day_of_steady_traffic_has_at_most_three_changes_with_the_forecast() {
+    for cpu in [76, 80, 83] {
+        let changes = changes_in_a_day(cpu, "forecast = 'full'").await;
+        println!("CPU {cpu}%: {changes} changes");
+        assert!(changes <= 3);
+    }
+}
+
+async fn changes_in_a_day(cpu: u32, settings: &str) -> u64 {
+    let stage = steady(cpu, &format!("max = 20\nfast_path = true\n{settings}"), true).await;
+    sleep(MINUTE * 24 * 60).await;
+    stage.cluster().operation_counts.values().sum()
+}
