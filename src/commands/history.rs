@@ -255,7 +255,10 @@ fn merge(records: Vec<Record>, cloud: CloudHistory) -> Vec<HistoryEntry> {
     let mut entries: Vec<HistoryEntry> = cloud.actions.into_iter().filter_map(action).collect();
     let is_recorded = |entry: &ScalingRecord| {
         let started = records.iter().rfind(|record| record.at.as_second() <= entry.at.as_second());
-        started.is_some_and(|record| record.operation.is_some() && record.event != RecordKind::Ended)
+        // An operation can end in the second of its start.
+        let is_running =
+            |record: &Record| record.event != RecordKind::Ended || record.at.as_second() == entry.at.as_second();
+        started.is_some_and(|record| record.operation.is_some() && is_running(record))
     };
     entries.extend(cloud.log.into_iter().filter(|entry| !is_recorded(entry)).map(HistoryEntry::Scaling));
     entries.extend(records.into_iter().map(|record| HistoryEntry::Step(Box::new(record))));

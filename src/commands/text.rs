@@ -283,7 +283,10 @@ fn vote(rule: &Rule) -> Cell {
         Vote::Up => ("scale up".to_owned(), Some(Ink::Warning)),
         Vote::Down => ("scale down".to_owned(), Some(Ink::Good)),
         Vote::NoChange => plain("no change"),
-        Vote::Unknown => (format!("unknown (data from {} of {})", rule.known, rule.serving), Some(Ink::Bad)),
+        Vote::Unknown => match rule.explain_unknown() {
+            Some(cause) => (format!("unknown ({cause})"), Some(Ink::Bad)),
+            None => (format!("unknown (data from {} of {})", rule.known, rule.serving), Some(Ink::Bad)),
+        },
         Vote::Ignored => ("ignored: out of reach for this size".to_owned(), Some(Ink::Faint)),
     }
 }

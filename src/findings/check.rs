@@ -289,7 +289,7 @@ fn check_serving(member: &Member, observation: &Observation, spec: &ClusterSpec)
         (DropletStatus::Active, _)
             if member.health == Health::Unhealthy && age > spec.timing.boot + spec.timing.health_known() =>
         {
-                        let is_own_check = !spec.has_load_balancer() && !spec.clone.check.is_empty();
+            let is_own_check = !spec.has_load_balancer() && !spec.clone.check.is_empty();
             Some(if is_own_check { FindingKind::FailsCheck } else { FindingKind::Unhealthy })
         }
         _ => None,

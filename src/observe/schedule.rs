@@ -63,10 +63,9 @@ pub struct FetchSchedule {
     /// The numbers of requests in the last hour.
     sent: VecDeque<(Timestamp, f64)>,
     /// The time of the first refresh, and the hourly requests that were available then.
-        first_available: Option<(Timestamp, f64)>,
+    first_available: Option<(Timestamp, f64)>,
     /// The droplets that the last refresh read, unless it kept the sample before.
     last_sample: Option<BTreeSet<DropletId>>,
-
 }
 
 impl FetchSchedule {
@@ -140,7 +139,7 @@ impl FetchSchedule {
         let droplets: Vec<&Droplet> = read.filter(|d| d.status == DropletStatus::Active).collect();
         let is_whole = observation.members.iter().all(|m| m.is_sampled);
         let due = Due { now, range: selection.range, timing };
-                let mut jobs = self.balancer_jobs(observation, selection, &due);
+        let mut jobs = self.balancer_jobs(observation, selection, &due);
         jobs.extend(self.droplet_jobs(&essential, &droplets, |span, at| due.window(span, at, steps)));
         // A new sample that can't be read in this minute would count as missing data. The last one serves once more.
         let recent = jobs.iter().filter(|(_, job)| job.span() == Span::Recent).map(|(_, job)| job.requests()).sum();

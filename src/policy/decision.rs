@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::refusal::{in_seconds, titles};
 use super::{Forecast, Refusal, Surge};
 use crate::cluster::{
-    Busy, DropletId, Metric, Problem, RecordedReason, Unit, elapsed, format_duration, format_time_left, plural,
+    Busy, DropletId, Metric, Problem, RecordedReason, Scope, Unit, elapsed, format_duration, format_time_left, plural,
     short_list,
 };
 
@@ -84,6 +84,15 @@ pub struct Rule {
 }
 
 impl Rule {
+    /// Says what an unknown vote lacks, unless it is the data of some droplets.
+    pub(crate) fn explain_unknown(&self) -> Option<&'static str> {
+        if self.known > 0 && self.known >= self.serving {
+            Some("waiting for more samples")
+        } else {
+            (self.metric.scope() == Scope::Own).then_some("no data from its source")
+        }
+    }
+
     /// Says that the scale-up threshold is crossed: `CPU 78% is above 70%`.
     #[must_use]
     pub fn explain_busy(&self, format: impl Fn(Metric, f64) -> String) -> String {

@@ -274,8 +274,11 @@ impl<C: Cloud> DropletWork<'_, C> {
 /// Adds to an error what remains of a clone that has left the load balancer.
 fn explain_unfinished(clone: &TaggedClone, stop: Stop, spec: &ClusterSpec) -> Stop {
     let TaggedClone { id, name, tag, .. } = clone;
+        if !spec.has_load_balancer() {
+        return stop.and(&format!("{name} (droplet {id}) is still billed. {HOW_TO_FINISH}"));
+    }
     match stop {
-_ if !spec.has_load_balancer() => stop.and(&format!("{name} (droplet {id}) is still billed. {HOW_TO_FINISH}")),
+
         failed @ Stop::Failed { .. } => failed.and(&format!(
             "{name} (droplet {id}) has left the load balancer and is still billed. {HOW_TO_FINISH}"
         )),

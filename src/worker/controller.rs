@@ -283,9 +283,10 @@ impl<C: Cloud> Controller<C> {
             return Some(self.run(operation, report, stop).await);
         }
         let operation = tokio::select! {
-        biased;
-        operation = self.removal_after_drains(evaluation) => operation?,
-        () = &mut stop => return None,
+                    biased;
+            operation = self.removal_after_drains(evaluation) => operation?,
+            () = &mut stop => return None,
+
         };
         Some(self.run(operation, report, stop).await)
     }

@@ -92,3 +92,21 @@ fn deploy_and_a_rehearsal_succeed() {
         assert_eq!(api.droplets(), ["base", "web002"]);
     }
 }
+
+#[test]
+fn status_names_what_is_missing_and_history_lists_a_quick_removal_once() {
+    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+    let settings = format!(
+        "{QUICK}\nclone.drain = 'true'\nmetrics.backlog = {{ command = ['sh', '-c', 'cat ~/jobs'], per_droplet = 2 }}"
+    );
+    fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+    let status =
+        || String::from_utf8(program(home.path(), &api, &["status", "-o", "text"]).output().unwrap().stdout).unwrap();
+    assert!(status().contains("unknown (no data from its source)"), "{}", status());
+    fs::write(home.path().join("jobs"), "0").unwrap();
+    assert!(status().contains("unknown (waiting for more samples)"), "{}", status());
+    assert_eq!(run(home.path(), &api, "down --yes").0, 0);
+    let history = program(home.path(), &api, &["history", "-o", "text"]).output().unwrap().stdout;
+    let history = String::from_utf8(history).unwrap();
+    assert_eq!(history.matches("  down ").count(), 1, "{history}");
+}

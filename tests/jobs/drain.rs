@@ -140,7 +140,6 @@ async fn a_clone_that_is_protected_meanwhile_stays() {
     bench.autoscale(&mut controller, MINUTE * 5).await;
     bench.by_hand("web001", |world, id| {
         world.create_tag(PROTECT_TAG).and_then(|()| world.tag_droplet(PROTECT_TAG, id)).unwrap();
-
     });
     bench.autoscale(&mut controller, MINUTE * 200).await;
     assert_eq!(bench.names(), ["web001"]);

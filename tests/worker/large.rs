@@ -63,7 +63,7 @@ impl Account {
             let evaluation = controller.evaluate().await.unwrap();
             let observation = &evaluation.observation;
             assert_eq!(observation.problems, [], "after {:?}", start.elapsed());
-                        let waiting = last_decision.unwrap_or(start).elapsed();
+            let waiting = last_decision.unwrap_or(start).elapsed();
             assert!(waiting <= if last_decision.is_some() { gap } else { MINUTE * 3 / 2 }, "{waiting:?}");
             if !matches!(evaluation.decision.reason, Reason::Unknown { .. } | Reason::WaitingForSamples { .. }) {
                 last_decision = Some(Instant::now());

@@ -27,7 +27,7 @@ impl OperationKind {
     pub const RECOVER: &'static Self = &Self {
         key: "recover",
         name: "Recovery",
-        activity: "Finishing an interrupted operation",
+        activity: "Finishing an earlier operation",
         title: "Finish interrupted operations",
         button: "finish",
         questions: ["Finish it?", "Finish them?"],

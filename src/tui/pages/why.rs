@@ -161,7 +161,8 @@ fn result(context: &Context, rule: &Rule) -> Line<'static> {
     let limits: Vec<String> = limits.map(|(sign, limit)| format!("{sign} {}", rule.metric.format(limit))).collect();
     let (text, style) = match (rule.vote, rule.need) {
         (Vote::Unknown, _) => {
-            (format!("no data from {} droplets", rule.serving.saturating_sub(rule.known)), theme.warning)
+            let missing = || format!("no data from {} droplets", rule.serving.saturating_sub(rule.known));
+            (rule.explain_unknown().map_or_else(missing, str::to_owned), theme.warning)
         }
         (Vote::Ignored, _) => ("impossible on this size, ignored".to_owned(), theme.warning),
         (_, Some(need)) => (describe_need(rule, need), if rule.vote == Vote::Up { theme.warning } else { theme.text }),
