@@ -274,7 +274,7 @@ impl<C: Cloud> DropletWork<'_, C> {
 /// Adds to an error what remains of a clone that has left the load balancer.
 fn explain_unfinished(clone: &TaggedClone, stop: Stop, spec: &ClusterSpec) -> Stop {
     let TaggedClone { id, name, tag, .. } = clone;
-        if !spec.has_load_balancer() {
+    if !spec.has_load_balancer() {
         return stop.and(&format!("{name} (droplet {id}) is still billed. {HOW_TO_FINISH}"));
     }
     match stop {

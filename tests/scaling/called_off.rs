@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use dropscale::scaling::{Change, OperationState, Outcome, Phase, Selection};
 use dropscale::simulator::{ApiError, ApiFault, World};
 
-use super::bench::{Bench, by_hand, pending};
+use super::bench::{Bench, automatic, by_hand, pending};
 
 /// Checks that the removal of a clone continues as soon as requests succeed again.
 async fn goes_on_leaving(bench: &Bench, draining: &String) {
@@ -18,6 +18,24 @@ async fn goes_on_leaving(bench: &Bench, draining: &String) {
     bench.world.with(World::clear_injection);
     bench.settle().await;
     assert_eq!(bench.names(), [""; 0], "it goes on leaving");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_stays_if_another_one_is_lost_after_the_plan() {
+    let mut bench = Bench::new("cluster = { clones = 2 }");
+    Arc::make_mut(&mut bench.policy).min = 2;
+    let (cloud, world) = (bench.cloud(1), bench.world.clone());
+    let other = bench.by_hand("web001", |_, id| id);
+    let report = move |state: &OperationState| {
+        if state.current().is_some_and(|now| now.phase == Phase::Mark) {
+            world.with(|world| world.delete_by_hand(other));
+        }
+    };
+    let removal = automatic(Change::Down(Selection::Count(1)));
+    let down = bench.scaler(&cloud).run(bench.observer(&cloud), removal, Arc::new(report)).await;
+    assert!(matches!(down.outcome, Some(Outcome::Refused(_))), "{down:#?}");
+    let clone = bench.clones().remove(0);
+    assert_eq!((&*clone.name, clone.attached, clone.status), ("web002", true, "active"));
 }
 
 #[tokio::test(start_paused = true)]
