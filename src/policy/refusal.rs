@@ -286,6 +286,8 @@ pub enum NotReleased {
     TooExpensive { monthly: String, limit: u32 },
     #[error("the new droplet {name} is not behind the load balancer")]
     Detached { name: String },
+    #[error("the new droplet {name} lacks the cluster's tag")]
+    Untagged { name: String, id: crate::cluster::DropletId },
     #[error("{failures} steps failed in a row: {}", class.describe())]
     GaveUp { failures: u32, class: FailureClass },
     #[error("{why}. {way_out}")]

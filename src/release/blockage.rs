@@ -80,6 +80,9 @@ impl Rollout<'_> {
                 let member = self.observation.replacements().find(|new| new.droplet.name == *name);
                 ("to put it back, run", member.map(|new| self.droplet_command("attach", new)))
             }
+            Refusal::NotReleased(NotReleased::Untagged { id, .. }) => {
+                run("to add it, run", format!("doctl compute droplet tag {id} --tag-name {}", self.spec.tag))
+            }
             Refusal::NotReleased(NotReleased::GaveUp { .. }) => {
                 run("release another version, or try again with", again)
             }

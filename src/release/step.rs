@@ -211,7 +211,11 @@ impl Rollout<'_> {
     /// The step for new droplets that have started.
     fn examine(&self, new: &[&Member]) -> Result<NextStep, Refusal> {
         if let Some(detached) = new.iter().find(|new| new.is_active() && !new.attached) {
-            return Err(NotReleased::Detached { name: detached.droplet.name.clone() }.into());
+            let (name, id) = (detached.droplet.name.clone(), detached.droplet.id);
+            let has_balancer = self.spec.has_load_balancer();
+            return Err(
+                if has_balancer { NotReleased::Detached { name } } else { NotReleased::Untagged { name, id } }.into()
+            );
         }
         if self.is_judged() {
             return match self.judge(new) {

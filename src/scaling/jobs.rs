@@ -7,7 +7,9 @@ use super::result::{Achievement, Done, Stop};
 use super::run::Remains;
 use super::work::{DropletWork, TaggedClone};
 use crate::cloud::{Cloud, CloudError};
-use crate::cluster::{ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, Member, Observation, OperationTag};
+use crate::cluster::{
+    ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation, OperationTag,
+};
 use crate::hook::{HookCall, HookError};
 use crate::observe::call_for;
 
@@ -29,8 +31,17 @@ impl<C: Cloud> DropletWork<'_, C> {
     }
 
     /// Returns true if the drain command has to report this droplet idle first. Without one, only a person can have asked for its removal.
-    pub fn must_drain(&self, droplet: &Droplet) -> bool {
+    fn must_drain(&self, droplet: &Droplet) -> bool {
         self.may_have_jobs(droplet) && (!self.run.spec.lacks_drain() || droplet.finishing().is_some())
+    }
+
+    /// The last check before a droplet is shut down or deleted. Nobody has asked to remove a clone that is being added.
+    pub fn require_idle(&self, droplet: &Droplet) -> Result<(), Stop> {
+        let is_undone = droplet.pending().is_some() && droplet.draining().is_none();
+        if self.must_drain(droplet) || (is_undone && self.may_have_jobs(droplet)) {
+            return Err(Stop::failed(FailureClass::Changed, format!("{} may have jobs by now", droplet.name)));
+        }
+        Ok(())
     }
 
     /// Tells a clone to finish its jobs instead of removing it. Returns `None` if the removal can go on now.

@@ -165,9 +165,8 @@ impl<C: Cloud> DropletWork<'_, C> {
         if place.had_left && self.run.is_recovery() {
             self.check_last_resort(clone, &droplet).await.inspect_err(|_| *has_detached = true)?;
         }
-        if self.must_drain(&droplet) {
-            return Err(Stop::failed(FailureClass::Changed, format!("{} may have jobs again", clone.name)));
-        }
+        self.require_idle(&droplet)?;
+
         if droplet.status != DropletStatus::Off {
             self.shut_down(clone).await?;
         }

@@ -209,9 +209,9 @@ impl<C: Cloud> DropletWork<'_, C> {
             if let Some(balancer) = self.find_reattached(balancer, clone).await? {
                 self.detach(&balancer, clone.id).await?;
             }
-            if self.check_removable(clone).await?.is_none() {
-                break;
-            }
+            let Some(droplet) = self.check_removable(clone).await? else { break };
+            // It may have booted since the last attempt.
+            self.require_idle(&droplet)?;
             self.check_lock().await?;
             match self.run.cloud.delete_droplet(clone.id).await {
                 Ok(()) => break,

@@ -51,3 +51,13 @@ fn a_seed_tells_everything_that_happens() {
 fn an_accepted_version_whose_clones_fail_names_the_way_out() {
     run::start(8536, false).unwrap_or_else(|broken| panic!("{broken}"));
 }
+
+#[test]
+fn a_worker_that_boots_while_its_addition_is_undone_keeps_its_jobs() {
+    run::start(1469, false).unwrap_or_else(|broken| panic!("{broken}"));
+}
+
+#[test]
+fn a_release_of_workers_names_the_way_out_when_a_new_one_loses_its_tag() {
+    run::start(2434, false).unwrap_or_else(|broken| panic!("{broken}"));
+}

@@ -137,6 +137,9 @@ impl Living {
 
     async fn command(&mut self, line: &str, seen: &Observation, machine: &mut Machine) {
         lock(&self.run.checker).asks(&self.run.clock, line);
+        if let ["doctl", "compute", "droplet", "tag", id, "--tag-name", tag] = line.split(' ').collect::<Vec<_>>()[..] {
+            return self.change_account(line, |world, _| drop(world.tag_droplet(tag, id.parse().unwrap())));
+        }
         let find = |name: Option<String>| {
             let is_named = |droplet: &&dropscale::cluster::Droplet| {
                 [&droplet.name, &droplet.id.to_string()].contains(&name.as_ref().unwrap())

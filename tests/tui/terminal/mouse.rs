@@ -182,7 +182,8 @@ fn a_click_opens_a_confirmation_and_another_one_confirms_it() {
 #[test]
 fn a_click_on_a_paused_display_selects_a_row() {
     let journal = journal();
-    let mut pty = Pty::start(command(Role::Restless, &journal), (120, 36));
+    // A changing recommendation would add a warning to the confirmation, and move its buttons.
+    let mut pty = Pty::start(command(Role::Drifting, &journal), (120, 36));
     pty.expect_drawn();
     pty.keys(" ");
     pty.expect("PAUSED");
