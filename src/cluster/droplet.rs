@@ -263,6 +263,10 @@ impl Droplet {
         self.tags.iter().find_map(|tag| OperationTag::parse_draining(tag))
     }
 
+    pub(crate) fn is_off(&self) -> bool {
+        matches!(self.status, DropletStatus::Off | DropletStatus::Archive)
+    }
+
     /// Returns true if it must never be removed: it is tagged `dropscale:protect`, or named in the configuration.
     #[must_use]
     pub fn is_protected(&self, spec: &ClusterSpec) -> bool {

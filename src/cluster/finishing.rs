@@ -12,7 +12,7 @@ use super::{ClusterSpec, DRAIN_FAILED_TAG, Droplet, Member, Observation, Operati
 /// How long a report that a clone is idle counts. Its workers may have been started again since.
 const IDLE_VALID_FOR: Duration = Duration::from_secs(600);
 
-/// The reason why a finishing clone needs a person.
+/// The reason why the removal of a finishing clone is stuck.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "each text says what the variant means")]
 pub enum StuckDrain {
@@ -27,7 +27,7 @@ pub enum StuckDrain {
 }
 
 impl Droplet {
-    /// The operation that told it to finish its jobs.
+    /// The operation that marked it as finishing.
     pub(crate) fn finishing(&self) -> Option<OperationTag> {
         self.tags.iter().find_map(|tag| OperationTag::parse_finishing(tag))
     }

@@ -6,7 +6,7 @@
 //!
 //! Versions can manage a cluster together as long as they understand each other's tags. A version changes nothing while it sees a
 //! `dropscale:` tag that it cannot read. So a later version that locks or operates differently must use new forms of tags,
-//! and must still respect those above. [`super::legacy`] has the tags that only version `2f7c62e` wrote. It reads a lock only if
+//! and must still respect the existing ones. [`super::legacy`] has the tags that only version `2f7c62e` wrote. It reads a lock only if
 //! hexadecimal digits follow the time, so the host's name is written as such. Version `b6bcf51` separated the host by `:`.
 
 use std::fmt;

@@ -53,7 +53,7 @@ impl Operator<'_> {
     }
 }
 
-/// Fails if the removal of one of these clones needs a person.
+/// Fails if the removal of one of these clones is stuck.
 fn check_drains(evaluation: &Evaluation, ids: &[DropletId]) -> Result<(), Failure> {
     let is_stuck = |finding: &&Finding| {
         matches!(finding.kind, FindingKind::NotDrained(_)) && finding.droplet.is_some_and(|id| ids.contains(&id))

@@ -125,14 +125,17 @@ pub fn read_policy(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> 
         replace_unhealthy_after,
         warn_errors,
         warn_disk,
-        ..read_goals(input, resolve)
+        ..read_rules(input, resolve)
     }
 }
 
 /// Returns a policy with the metrics that scaling follows, and their targets or thresholds.
-fn read_goals(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Policy {
-    let fast_path = input.read(&CLUSTER, flag("fast_path").default(false),
-"Also read the CPU usage over SSH every second, and add droplets within 40 seconds when it is above 90%. docs/fast-path.md explains it.");
+fn read_rules(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Policy {
+    let fast_path = input.read(
+        &CLUSTER,
+        flag("fast_path").default(false),
+        "Also read the CPU usage over SSH every second, and add droplets within 40 seconds when it is above 90%. docs/fast-path.md explains it.",
+    );
     let own = read_metrics(input, resolve);
     let mut targets = read_targets(input);
     let use_defaults =

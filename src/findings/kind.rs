@@ -137,7 +137,7 @@ pub enum FindingKind {
         /// For how long.
         since: Duration,
     },
-    /// The droplet was told to finish its jobs, and its removal needs a person.
+    /// The droplet did not drain, and its removal is stuck.
     NotDrained(StuckDrain),
     /// The droplet was only partly removed.
     PartlyRemoved,

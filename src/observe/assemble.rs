@@ -97,7 +97,7 @@ pub fn read_release(observation: &mut Observation, unused: &[String], spec: &Clu
         observation.release_records = ReleaseRecord::history(records, newest.origin, release);
     }
     if observation.releasing.is_some() {
-        // A clone that finishes its jobs is no longer part of a pair, although it stays for hours.
+        // A finishing clone counts as replaced, although it can stay for hours.
         let staying = observation.members.iter().filter(|member| member.droplet.finishing().is_none());
         let ids: BTreeSet<DropletId> = staying.map(|member| member.droplet.id).collect();
         let is_clone = |member: &&mut Member| member.role == Role::Clone && ids.contains(&member.droplet.id);

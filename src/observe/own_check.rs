@@ -50,7 +50,7 @@ impl<C: Cloud> Observer<C> {
             }
         }
         let checks = stream::iter(due).map(|(id, last, call)| async move {
-            // Like a load balancer, it does not believe a single failure.
+            // As with a load balancer, one failure does not make a droplet unhealthy.
             let result = match hooks.run(call.clone()).await {
                 Err(HookError::Failed { .. }) => hooks.run(call).await,
                 result => result,

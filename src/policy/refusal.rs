@@ -171,7 +171,7 @@ pub enum Refusal {
     /// Nothing tells when a clone has finished its jobs.
     #[error("without `clone.drain`, removing a clone could interrupt its jobs: set it in the configuration")]
     NoDrainCommand,
-    /// The removal of these clones needs a person.
+    /// The removal of these clones is stuck.
     #[error(
         "removals have stopped, because {} did not drain: see `dropscale doctor`",
         short_list(droplets, String::clone)

@@ -142,11 +142,11 @@ impl Rollout<'_> {
             .unwrap_or_else(|| step.unwrap_or_else(|refusal| NextStep::Blocked(self.blockage(refusal))))
     }
 
-    /// Returns what takes the place of a step because of clones that finish their jobs. They occupy room, and may run the old version.
+    /// Delays or blocks a step while clones finish their jobs. They count for `max`, and may run the old version.
     fn wait_for_jobs(&self, step: &Result<NextStep, Refusal>) -> Option<NextStep> {
         let refusal = Refusal::of_drains(self.observation, self.spec);
         let finishing = self.observation.finishing();
-        let awaited = match step {
+        let pending = match step {
             Ok(NextStep::Do(StepAction::Finish)) => ids(finishing.filter(|clone| self.is_outdated(clone))),
             Err(Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } | Refusal::DropletLimit { .. }) => {
                 ids(finishing)
@@ -158,8 +158,8 @@ impl Rollout<'_> {
             }
             _ => return None,
         };
-        (!awaited.is_empty()).then(|| {
-            refusal.map_or(NextStep::Wait(Waiting::Jobs(awaited)), |refusal| NextStep::Blocked(refusal.into()))
+        (!pending.is_empty()).then(|| {
+            refusal.map_or(NextStep::Wait(Waiting::Jobs(pending)), |refusal| NextStep::Blocked(refusal.into()))
         })
     }
 

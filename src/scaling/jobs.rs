@@ -20,13 +20,13 @@ pub const FINISHING: Achievement =
 /// The exit code by which the drain command says that jobs are still running: `EX_TEMPFAIL`.
 const BUSY: i32 = 75;
 
-/// A command that waits by itself may take this long even if `clone.drain_timeout` is shorter.
+/// The drain command may run this long, even if `clone.drain_timeout` is shorter.
 const SHORTEST_LIMIT: Duration = Duration::from_secs(60);
 
 impl<C: Cloud> DropletWork<'_, C> {
     /// Returns true if deleting this droplet could interrupt a job.
     pub fn may_have_jobs(&self, droplet: &Droplet) -> bool {
-        let has_run = droplet.status != DropletStatus::New && !is_off(droplet);
+        let has_run = droplet.status != DropletStatus::New && !droplet.is_off();
         !self.run.spec.has_load_balancer() && has_run && !droplet.is_reported_idle(self.run.cloud.clock().now())
     }
 
@@ -35,7 +35,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         self.may_have_jobs(droplet) && (!self.run.spec.lacks_drain() || droplet.finishing().is_some())
     }
 
-    /// The last check before a droplet is shut down or deleted. Nobody has asked to remove a clone that is being added.
+    /// Fails if stopping this droplet could interrupt a job. Without a drain command, only a requested removal may do that.
     pub fn require_idle(&self, droplet: &Droplet) -> Result<(), Stop> {
         let is_undone = droplet.pending().is_some() && droplet.draining().is_none();
         if self.must_drain(droplet) || (is_undone && self.may_have_jobs(droplet)) {
@@ -44,32 +44,32 @@ impl<C: Cloud> DropletWork<'_, C> {
         Ok(())
     }
 
-    /// Tells a clone to finish its jobs instead of removing it. Returns `None` if the removal can go on now.
+    /// Marks a clone as finishing instead of removing it. Returns `None` if the removal can go on now.
     pub async fn postpone_removal(&self, clone: &TaggedClone) -> Result<Option<Done>, Stop> {
         if self.run.spec.has_load_balancer() {
             return Ok(None);
         }
         let Some(droplet) = self.read(|| self.run.cloud.droplet(clone.id)).await? else { return Ok(None) };
-        let is_told = droplet.finishing().is_some();
+        let is_marked = droplet.finishing().is_some();
         // The undoing of an addition can be interrupted while the clone has both tags.
-        let is_postponed = self.must_drain(&droplet) || (is_told && droplet.draining().is_none());
+        let is_postponed = self.must_drain(&droplet) || (is_marked && droplet.draining().is_none());
         if !is_postponed {
             return Ok(None);
         }
         match self.require_removable(&droplet, clone) {
             // The rest of the removal takes its tag away.
-            Err(_) if self.run.is_recovery() && !is_told => return Ok(None),
-            Err(refusal) if !is_told => return Err(refusal.into()),
+            Err(_) if self.run.is_recovery() && !is_marked => return Ok(None),
+            Err(refusal) if !is_marked => return Err(refusal.into()),
             _ if self.run.is_recovery() => {}
             _ => self.check_minimum(&*self.read_cluster().await?, clone.id)?,
         }
-        self.tell_to_finish(&droplet).await?;
+        self.mark_finishing(&droplet).await?;
         Ok(Some(Done::new(&clone.name, FINISHING)))
     }
 
     /// Gives a clone the finishing tag, in place of those of other operations. Waits until lists show that, because the next removal
     /// must not count on this clone.
-    pub async fn tell_to_finish(&self, droplet: &Droplet) -> Result<(), Stop> {
+    pub async fn mark_finishing(&self, droplet: &Droplet) -> Result<(), Stop> {
         self.enter(Phase::Mark);
         if droplet.finishing().is_none() {
             self.tag(&self.run.operation_tag(self.index).finishing(), droplet.id).await?;
@@ -88,17 +88,13 @@ impl<C: Cloud> DropletWork<'_, C> {
     }
 }
 
-fn is_off(droplet: &Droplet) -> bool {
-    matches!(droplet.status, DropletStatus::Off | DropletStatus::Archive)
-}
-
 /// Runs the drain command for a finishing clone once, and stores its answer as a tag. This needs no lock: the removal checks everything
 /// again. Returns true if the clone is idle.
 pub async fn ask_if_idle(cloud: &impl Cloud, spec: &ClusterSpec, droplet: &Droplet) -> Result<bool, CloudError> {
     let limit = spec.clone.drain_timeout.max(SHORTEST_LIMIT);
     let call = HookCall { limit, has_output: true, ..call_for(droplet, &spec.clone.drain) };
     // Powering it off is how a person gives its jobs up.
-    let answer = if is_off(droplet) { Ok(String::new()) } else { cloud.hooks().run(call).await };
+    let answer = if droplet.is_off() { Ok(String::new()) } else { cloud.hooks().run(call).await };
     let had_failed = droplet.has_tag(DRAIN_FAILED_TAG);
     match answer {
         Ok(_) => return report_idle(cloud, spec, droplet).await,
@@ -120,7 +116,7 @@ async fn report_idle(cloud: &impl Cloud, spec: &ClusterSpec, asked: &Droplet) ->
     // The command may have run for hours.
     let droplet = cloud.droplet(asked.id).await?;
     let is_unchanged =
-        droplet.finishing() == asked.finishing() && is_off(&droplet) >= is_off(asked) && !droplet.is_kept(spec);
+        droplet.finishing() == asked.finishing() && (droplet.is_off() || !asked.is_off()) && !droplet.is_kept(spec);
     let Some(operation) = droplet.finishing().filter(|_| is_unchanged) else { return Ok(false) };
     if droplet.draining().is_none() {
         cloud.add_tag(&OperationTag { at: cloud.clock().now(), ..operation }.draining(), droplet.id).await?;

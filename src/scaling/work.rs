@@ -210,7 +210,7 @@ impl<C: Cloud> DropletWork<'_, C> {
                 self.detach(&balancer, clone.id).await?;
             }
             let Some(droplet) = self.check_removable(clone).await? else { break };
-            // It may have booted since the last attempt.
+            // A new clone can boot and take jobs between two attempts.
             self.require_idle(&droplet)?;
             self.check_lock().await?;
             match self.run.cloud.delete_droplet(clone.id).await {

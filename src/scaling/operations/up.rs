@@ -419,7 +419,7 @@ impl<C: Cloud> DropletWork<'_, C> {
             if self.run.spec.lacks_drain() {
                 return Err(Refusal::NoDrainCommand.into());
             }
-            self.tell_to_finish(&droplet).await?;
+            self.mark_finishing(&droplet).await?;
             return Ok(FINISHING);
         }
         self.enter(Phase::Detach);

@@ -22,7 +22,7 @@ impl App {
             _ => {}
         }
         if !matches!(event, Event::Mouse(mouse) if matches!(mouse.kind, MouseEventKind::Down(_))) {
-            // Until the next frame, nobody has seen what is at the place of the mouse.
+            // The event may have changed the screen, so clicks are ignored until the next frame.
             self.shared.targets.borrow_mut().clear();
         }
         self.take_tasks()

@@ -70,7 +70,7 @@ pub struct Tally {
     pub created: u64,
     /// Droplets that dropscale deleted.
     pub deleted: u64,
-    /// Droplets that were told to finish their jobs.
+    /// Droplets for which the drain command ran.
     pub drained: u64,
     /// Requests for a version that ended with it in use.
     pub released: u64,

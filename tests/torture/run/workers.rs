@@ -16,7 +16,7 @@ use super::lock;
 /// What tests change and check.
 #[derive(Default)]
 pub struct Queue {
-    /// How long a droplet still works after it was told to stop.
+    /// How long the last job runs after the first call of `drain`.
     pub job_time: Duration,
     /// Whether `drain` waits for that, instead of saying that the droplet is busy.
     pub waits: bool,
@@ -24,7 +24,7 @@ pub struct Queue {
     pub broken: Vec<&'static str>,
     /// What `count` prints.
     pub backlog: String,
-    /// When each droplet that was told to stop is idle.
+    /// When each draining droplet becomes idle.
     pub idle_at: BTreeMap<u64, Instant>,
     /// The requests that have interrupted jobs.
     pub killed: Vec<String>,
@@ -49,7 +49,7 @@ pub fn use_workers(spec: &mut ClusterSpec) {
 }
 
 impl Queue {
-    /// Records it if this request stops a droplet that is not idle. Until it is told to stop, each droplet has a job.
+    /// Records a request that stops a busy droplet. Every droplet is busy until it has drained.
     pub fn before_call(&mut self, call: &Call, world: &World) {
         let Some(id) = stopped_clone(call, world) else { return };
         if self.idle_at.get(&id).is_none_or(|idle_at| *idle_at > Instant::now()) {

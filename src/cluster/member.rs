@@ -1,0 +1,140 @@
+//! A droplet as a member of the cluster: its role, its health and its readings.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::{Droplet, DropletId, DropletStatus, Health, Metric, OperationTag, Reading, Role, elapsed};
+
+/// How long DigitalOcean may take to create a droplet. Restoring a large snapshot takes up to half an hour.
+const LONGEST_CREATION: Duration = Duration::from_secs(3600);
+
+/// A droplet of the cluster and what is known about it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Member {
+    /// The droplet.
+    pub droplet: Droplet,
+    /// Its role.
+    pub role: Role,
+    /// True if it carries the cluster's tag and the load balancer, if there is one, sends it requests.
+    pub attached: bool,
+    /// The result of the load balancer's health check.
+    pub health: Health,
+    /// Since when the health check has failed without a break; `None` unless it fails now.
+    pub failing_since: Option<Timestamp>,
+    /// During a release, the droplet whose place it takes, as long as that exists.
+    pub replaces: Option<DropletId>,
+    /// False if its metrics are not read at the moment, because the cluster is too large to read every droplet.
+    pub is_sampled: bool,
+    /// The mean of each metric over the averaging window; metrics without a sample are missing.
+    pub readings: BTreeMap<Metric, Reading>,
+    /// The time of the newest sample from its metrics agent.
+    pub last_sample: Option<Timestamp>,
+    /// The time of the last request for its metrics.
+    pub metrics_fetched_at: Option<Timestamp>,
+}
+
+impl Member {
+    /// A member whose health and metrics are unknown.
+    #[must_use]
+    pub fn new(droplet: Droplet, role: Role, attached: bool) -> Self {
+        Self {
+            droplet,
+            role,
+            attached,
+            health: Health::Unknown,
+            failing_since: None,
+            replaces: None,
+            is_sampled: true,
+            readings: BTreeMap::new(),
+            last_sample: None,
+            metrics_fetched_at: None,
+        }
+    }
+
+    /// Returns true while an operation adds it. Operation tags mean nothing on droplets that are not ours.
+    #[must_use]
+    pub fn is_pending(&self) -> bool {
+        self.role == Role::Clone && self.droplet.pending().is_some()
+    }
+
+    /// Returns true while DigitalOcean creates a clone. Until then nothing can be done with it: it cannot even be deleted.
+    #[must_use]
+    pub fn is_being_created(&self, now: Timestamp) -> bool {
+        let is_new = self.droplet.status == DropletStatus::New;
+        self.is_pending() && is_new && elapsed(self.droplet.created_at, now) < LONGEST_CREATION
+    }
+
+    /// Returns true while an operation removes it.
+    #[must_use]
+    pub fn is_draining(&self) -> bool {
+        self.role == Role::Clone && (self.droplet.draining().is_some() || self.droplet.finishing().is_some())
+    }
+
+    /// Returns true while an operation adds or removes it. An interrupted operation leaves it like this.
+    #[must_use]
+    pub fn is_unfinished(&self) -> bool {
+        self.role == Role::Clone && self.droplet.tags.iter().any(|tag| OperationTag::is_unfinished(tag))
+    }
+
+    /// Returns true while `run --rolling` has taken it out of the load balancer. An interrupted one leaves it like this.
+    pub(crate) fn is_rolling(&self) -> bool {
+        self.role != Role::Guest && self.droplet.has_tag(super::ROLLING_TAG)
+    }
+
+    /// Returns true if it is meant to get requests: active, attached, and not being added or removed.
+    #[must_use]
+    pub fn is_in_rotation(&self) -> bool {
+        self.is_active() && self.attached && !self.is_unfinished()
+    }
+
+    /// Returns true if it handles requests: in rotation and not failing the health check.
+    #[must_use]
+    pub fn serves(&self) -> bool {
+        self.is_in_rotation() && self.health != Health::Unhealthy
+    }
+
+    /// Returns true if it is powered on.
+    #[must_use]
+    pub fn is_active(&self) -> bool {
+        self.droplet.status == DropletStatus::Active
+    }
+
+    /// Returns true if it is powered off.
+    #[must_use]
+    pub fn is_off(&self) -> bool {
+        self.droplet.is_off()
+    }
+
+    /// Its health as far as that can be current: the last result for a droplet that is off is outdated.
+    #[must_use]
+    pub fn health_now(&self) -> Health {
+        if self.is_off() && self.health == Health::Healthy { Health::Unknown } else { self.health }
+    }
+}
+
+/// More than half of the droplets fail the load balancer's health check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, serde::Serialize, thiserror::Error)]
+#[error("{} the health check, so the check itself may be wrong", if *checked == 1 {
+    "the only droplet fails".to_owned()
+} else {
+    format!("{failing} of {checked} droplets fail")
+})]
+pub struct MassFailure {
+    /// Droplets that fail it.
+    pub failing: usize,
+    /// Droplets that it checks.
+    pub checked: usize,
+}
+
+impl MassFailure {
+    pub(crate) fn find<'a>(members: impl Iterator<Item = &'a Member>) -> Option<Self> {
+        let (mut failing, mut checked) = (0, 0);
+        for member in members.filter(|member| member.is_in_rotation()) {
+            checked += 1;
+            failing += usize::from(!member.serves());
+        }
+        (failing * 2 > checked).then_some(Self { failing, checked })
+    }
+}
