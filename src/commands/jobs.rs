@@ -30,7 +30,8 @@ impl Operator<'_> {
                 check_drains(&evaluation, &ids)?;
                 if !std::mem::replace(&mut has_waited, true) {
                     self.console.note(outcome(state));
-                    self.console.note("Waiting for that. You can press Ctrl-C: autoscaling will continue");
+                    self.console
+                        .note("Waiting for that. After Ctrl-C, autoscaling or `dropscale doctor --fix` continues");
                 }
                 self.controller.start_drains(observation);
                 let is_ready = has_unfinished(observation)

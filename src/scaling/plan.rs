@@ -187,14 +187,20 @@ impl<'a> PlanContext<'a> {
         }
     }
 
-    /// Counts the droplets without those whose removal an unfinished operation has started: it is finished first.
+    /// Returns the droplets that are not being removed.
+    fn staying(&self) -> impl Iterator<Item = &Member> {
+        self.observation.members.iter().filter(|member| !member.is_draining())
+    }
+
     pub fn count_staying(&self) -> usize {
-        self.observation.members.iter().filter(|member| !member.is_draining()).count()
+        self.staying().count()
     }
 
     /// Describes the cluster after a change by these prices. Without all prices the total cost is left out.
     pub fn describe_total(&self, count_after: usize, sign: f64, change: Cost) -> String {
-        let (droplets, before) = (plural(count_after, "droplet"), self.observation.cost());
+        let droplets = plural(count_after, "droplet");
+        let before = Cost::sum(self.staying().map(|member| member.droplet.size.price));
+
         if before.unknown + change.unknown > 0 {
             return format!("The cluster will have {droplets}.");
         }

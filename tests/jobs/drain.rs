@@ -4,7 +4,7 @@ use std::future::pending;
 use std::sync::Arc;
 
 use dropscale::cluster::PROTECT_TAG;
-use dropscale::scaling::{Change, Outcome};
+use dropscale::scaling::{Change, Outcome, PlanOptions, Selection};
 use dropscale::simulator::World;
 use tokio::time::sleep;
 
@@ -184,5 +184,18 @@ async fn no_job_and_no_clone_is_lost_wherever_a_removal_is_killed() {
         bench.world.with(World::clear_injection);
         bench.autoscale(&mut bench.controller(), MINUTE * 20).await;
         assert_eq!(bench.count(), 1, "killed at request {number}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_total_of_a_plan_leaves_a_finishing_clone_out_of_both_count_and_price() {
+    let bench = workers(2, BACKLOG);
+    bench.down().await;
+    let seen = bench.look().await;
+    for (change, total) in
+        [(Change::Down(Selection::Count(1)), "1 droplet for $6.00/mo"), (Change::Up(1), "3 droplets for $18.00/mo")]
+    {
+        let plan = change.plan(&seen, &bench.spec, &bench.policy, PlanOptions::default()).unwrap();
+        assert!(plan.text.contains(total), "{}", plan.text);
     }
 }
