@@ -200,7 +200,6 @@ impl<'a> PlanContext<'a> {
     pub fn describe_total(&self, count_after: usize, sign: f64, change: Cost) -> String {
         let droplets = plural(count_after, "droplet");
         let before = Cost::sum(self.staying().map(|member| member.droplet.size.price));
-
         if before.unknown + change.unknown > 0 {
             return format!("The cluster will have {droplets}.");
         }

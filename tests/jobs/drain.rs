@@ -192,10 +192,11 @@ async fn the_total_of_a_plan_leaves_a_finishing_clone_out_of_both_count_and_pric
     let bench = workers(2, BACKLOG);
     bench.down().await;
     let seen = bench.look().await;
+    let despite_cooldown = PlanOptions { force: true, ..PlanOptions::default() };
     for (change, total) in
         [(Change::Down(Selection::Count(1)), "1 droplet for $6.00/mo"), (Change::Up(1), "3 droplets for $18.00/mo")]
     {
-        let plan = change.plan(&seen, &bench.spec, &bench.policy, PlanOptions::default()).unwrap();
+        let plan = change.plan(&seen, &bench.spec, &bench.policy, despite_cooldown).unwrap();
         assert!(plan.text.contains(total), "{}", plan.text);
     }
 }
