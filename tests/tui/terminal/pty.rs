@@ -150,19 +150,24 @@ impl Pty {
     pub fn repaint(&mut self) {
         let before = self.bytes();
         self.keys("\x0c");
-        self.wait_for("the screen to be repainted", |pty| pty.since(before).contains(CLEAR) && pty.is_between_frames());
+        self.wait_for("the screen to be repainted", |pty| pty.since(before).contains(CLEAR) && pty.frame().is_some());
     }
 
     /// Sends a key, and waits until it has changed the screen.
     pub fn press(&mut self, key: &str) {
-        let before = self.text();
+        // The rest of a half-read frame would look like the effect of the key.
+        let mut before = None;
+        self.wait_for("a complete frame", |pty| {
+            before = pty.frame();
+            before.is_some()
+        });
         self.keys(key);
-        self.wait_for("the screen to change", |pty| pty.text() != before && pty.is_between_frames());
+        self.wait_for("the screen to change", |pty| pty.frame().is_some_and(|text| Some(text) != before));
     }
 
-    /// Returns true if the last frame is complete.
-    fn is_between_frames(&self) -> bool {
-        self.received(|r| r.raw.ends_with(END.as_bytes()))
+    /// Returns the text on the screen, unless a frame is incomplete.
+    fn frame(&self) -> Option<String> {
+        self.received(|r| r.raw.ends_with(END.as_bytes()).then(|| r.screen.screen().contents()))
     }
 
     /// Waits until a signal has stopped the program.
