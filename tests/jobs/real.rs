@@ -65,7 +65,9 @@ fn export(socket: PathBuf) -> u16 {
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
-            let (waiting, running) = (redis(&socket, "llen waiting"), redis(&socket, "hlen running"));
+            // Two reads could count a job both as waiting and as running.
+            let lengths = redis(&socket, "eval return{redis.call('llen','waiting'),redis.call('hlen','running')} 0");
+            let Some((waiting, running)) = lengths.split_once('\n') else { continue };
             let body = format!("jobs{{state=\"waiting\"}} {waiting}\njobs{{state=\"running\"}} {running}\n");
             let _ = write!(stream, "HTTP/1.0 200 OK\r\nContent-Type: text/plain; version=0.0.4\r\n\r\n{body}");
         }
