@@ -190,6 +190,8 @@ fn check_droplet(member: &Member, observation: &Observation, spec: &ClusterSpec,
             FindingKind::BeingCreated { since, usual: observation.creation_time }
         } else if member.is_rolling() {
             FindingKind::LeftOut
+        } else if droplet.is_reported_idle(observation.at) {
+            FindingKind::Drained
         } else if member.is_draining() {
             FindingKind::PartlyRemoved
         } else {

@@ -94,6 +94,7 @@ impl Finding {
             | FindingKind::Releasing { .. }
             | FindingKind::BeingCreated { .. }
             | FindingKind::Finishing { .. }
+            | FindingKind::Drained
             | FindingKind::ScaledRepeatedly { .. }
             | FindingKind::SeveralLocks { .. }
             | FindingKind::TakenOut

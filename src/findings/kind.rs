@@ -137,6 +137,8 @@ pub enum FindingKind {
         /// For how long.
         since: Duration,
     },
+    /// The droplet has no jobs left. The next operation removes it.
+    Drained,
     /// The droplet did not drain, and its removal is stuck.
     NotDrained(StuckDrain),
     /// The droplet was only partly removed.

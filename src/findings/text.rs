@@ -137,6 +137,7 @@ impl FindingGroup<'_> {
                     format_duration(*since)
                 )
             }
+            FindingKind::Drained => format!("{who} {} no jobs left, and can be removed", self.number("has", "have")),
             FindingKind::NotDrained(why) => format!("{who} did not drain and {is} still billed{cost}, because {why}"),
             FindingKind::PartlyCreated => format!("{who} {is} only partly created and {is} being billed{cost}"),
             FindingKind::PartlyRemoved => format!("{who} {is} only partly removed and {is} still billed{cost}"),
@@ -197,7 +198,9 @@ impl FindingGroup<'_> {
                 "Restoring a large snapshot takes up to half an hour. Autoscaling or the next command will continue."
             }
             FindingKind::PartlyCreated | FindingKind::PartlyRemoved => "An operation was interrupted.",
-            FindingKind::Finishing { .. } => "Autoscaling or `dropscale doctor --fix` continues the removal.",
+            FindingKind::Finishing { .. } | FindingKind::Drained => {
+                "Autoscaling or `dropscale doctor --fix` continues the removal."
+            }
             FindingKind::NotDrained(_) => "Autoscaling removes no other clone meanwhile.",
             FindingKind::ForeignOperationTag { .. } => "dropscale ignores the tag.",
             FindingKind::Off | FindingKind::NeverActive | FindingKind::Detached | FindingKind::Unhealthy => {

@@ -12,6 +12,10 @@ use super::{BACKLOG, workers};
 use crate::release::driver::MINUTE;
 use crate::scaling::bench::{Bench, pending as operation};
 
+fn tag_first_clone(bench: &Bench, tag: &str) {
+    bench.by_hand("web001", |world, id| world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id)).unwrap());
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_clone_drains_for_hours_without_the_lock_while_scaling_up_goes_on() {
     for waits in [false, true] {
@@ -115,19 +119,26 @@ async fn a_new_clone_that_fails_its_check_finishes_its_jobs_too() {
 
 #[tokio::test(start_paused = true)]
 async fn recovery_does_not_trust_a_draining_tag_or_an_old_report() {
-    let tag = |bench: &Bench, tag: String| {
-        bench.by_hand("web001", |world, id| world.create_tag(&tag).and_then(|()| world.tag_droplet(&tag, id)).unwrap());
-    };
     for is_reported in [false, true] {
         let bench = workers(1, BACKLOG);
-        tag(&bench, operation(3600).draining());
+        tag_first_clone(&bench, &operation(3600).draining());
         if is_reported {
-            tag(&bench, operation(3600).draining().replace("draining", "finishing"));
+            tag_first_clone(&bench, &operation(3600).draining().replace("draining", "finishing"));
         }
         bench.run(Change::Recover).await;
         assert_eq!((bench.finishing().len(), bench.queue().killed.len()), (1, 0));
         assert_eq!(bench.look().await.unfinished().count(), 0);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_clone_only_causes_a_warning_if_nothing_removes_it() {
+    let bench = workers(1, BACKLOG);
+    tag_first_clone(&bench, &operation(0).draining().replace("draining", "finishing"));
+    tag_first_clone(&bench, &operation(0).draining());
+    bench.reports("Info: web001 has no jobs left, and can be removed").await;
+    sleep(MINUTE * 11).await;
+    bench.reports("Warning: web001 is only partly removed").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -138,9 +149,7 @@ async fn a_clone_that_is_protected_meanwhile_stays() {
     bench.down().await;
     bench.set_backlog("0");
     bench.autoscale(&mut controller, MINUTE * 5).await;
-    bench.by_hand("web001", |world, id| {
-        world.create_tag(PROTECT_TAG).and_then(|()| world.tag_droplet(PROTECT_TAG, id)).unwrap();
-    });
+    tag_first_clone(&bench, PROTECT_TAG);
     bench.autoscale(&mut controller, MINUTE * 200).await;
     assert_eq!(bench.names(), ["web001"]);
     bench.reports("start the workers again, and end the removal with `doctl compute droplet untag").await;
