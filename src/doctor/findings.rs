@@ -26,6 +26,7 @@ fn explain(group: &FindingGroup<'_>, facts: &Facts<'_>) -> Diagnosis {
         fix: match first.kind {
             FindingKind::PartlyCreated
             | FindingKind::PartlyRemoved
+            | FindingKind::Drained
             | FindingKind::LeftOut
             | FindingKind::Release(ReleaseFinding::TagsLost) => Some(Fix::Recover),
             FindingKind::FutureMarker { .. } | FindingKind::InvalidBackoff { .. } => Some(Fix::DeleteTag),
@@ -75,7 +76,7 @@ fn is_outdated(finding: &Finding, facts: &Facts<'_>) -> bool {
         (FindingKind::DropletsOutsideCluster { droplets }, _) => {
             droplets.iter().all(|id| find(*id).is_none_or(|droplet| droplet.has_tag(&facts.spec.tag)))
         }
-        (FindingKind::PartlyCreated | FindingKind::PartlyRemoved, Some(id)) => {
+        (FindingKind::PartlyCreated | FindingKind::PartlyRemoved | FindingKind::Drained, Some(id)) => {
             find(id).is_none_or(|droplet| droplet.pending().is_none() && droplet.draining().is_none())
         }
         (FindingKind::ForeignOperationTag { .. }, Some(id)) => find(id).is_none(),

@@ -5,7 +5,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use dropscale::cluster::{Nonce, OperationTag};
 use dropscale::simulator::Flaw;
+use jiff::Timestamp;
 use serde_json::Value;
 
 use super::configuration;
@@ -78,6 +80,21 @@ fn down_waits_for_the_jobs_and_no_program_gets_the_token() {
     assert!(variables.contains("DROPSCALE_DROPLET=web002") && !variables.contains("dop_v1"), "{variables}");
     let (code, refused) = run("detach base --yes");
     assert!(code != 0 && refused.to_string().contains("the cluster has none"), "{refused}");
+}
+
+#[test]
+fn doctor_names_an_idle_clone_and_removes_it() {
+    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+    let settings = format!("{QUICK}\ntarget.cpu = 60\nclone.drain = 'true'");
+    fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+    let (id, idle) = (api.id("web001"), OperationTag { at: Timestamp::now(), nonce: Nonce::new(1) }.draining());
+    for tag in [idle.replace("draining", "finishing"), idle] {
+        api.world.with(|world| world.create_tag(&tag).and_then(|()| world.tag_droplet(&tag, id)).unwrap());
+    }
+    let found = run(home.path(), &api, "doctor").1.to_string();
+    assert!(found.contains("web001 has no jobs left"), "{found}");
+    run(home.path(), &api, "doctor --fix --yes");
+    assert_eq!(api.droplets(), ["base"]);
 }
 
 #[test]
