@@ -8,7 +8,7 @@ use super::run::Remains;
 use super::work::{DropletWork, TaggedClone};
 use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{
-    ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation, OperationTag,
+    ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation, OperationTag, elapsed,
 };
 use crate::hook::{HookCall, HookError};
 use crate::observe::call_for;
@@ -36,7 +36,14 @@ impl<C: Cloud> DropletWork<'_, C> {
     }
 
     /// Fails if stopping this droplet could interrupt a job. Without a drain command, only a requested removal may do that.
-    pub fn require_idle(&self, droplet: &Droplet) -> Result<(), Stop> {
+    pub fn require_idle(&self, clone: &TaggedClone, droplet: &Droplet) -> Result<(), Stop> {
+        // It could take a job between this check and the request. One that is overdue is not waited for.
+        let age = elapsed(clone.since.min(droplet.created_at), self.run.cloud.clock().now());
+        let is_booting = droplet.status == DropletStatus::New && age < self.run.spec.timing.boot;
+        if is_booting && !self.run.spec.has_load_balancer() {
+            let text = format!("{} is still booting, and can take jobs at any moment", droplet.name);
+            return Err(Stop::failed(FailureClass::Changed, text));
+        }
         let is_undone = droplet.pending().is_some() && droplet.draining().is_none();
         if self.must_drain(droplet) || (is_undone && self.may_have_jobs(droplet)) {
             return Err(Stop::failed(FailureClass::Changed, format!("{} may have jobs by now", droplet.name)));

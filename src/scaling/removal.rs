@@ -165,7 +165,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         if place.had_left && self.run.is_recovery() {
             self.check_last_resort(clone, &droplet).await.inspect_err(|_| *has_detached = true)?;
         }
-        self.require_idle(&droplet)?;
+        self.require_idle(clone, &droplet)?;
 
         if droplet.status != DropletStatus::Off {
             self.shut_down(clone).await?;

@@ -211,7 +211,7 @@ impl<C: Cloud> DropletWork<'_, C> {
             }
             let Some(droplet) = self.check_removable(clone).await? else { break };
             // A new clone can boot and take jobs between two attempts.
-            self.require_idle(&droplet)?;
+            self.require_idle(clone, &droplet)?;
             self.check_lock().await?;
             match self.run.cloud.delete_droplet(clone.id).await {
                 Ok(()) => break,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use dropscale::cluster::PROTECT_TAG;
 use dropscale::scaling::{Change, Outcome, PlanOptions, Selection};
-use dropscale::simulator::World;
+use dropscale::simulator::{ApiError, ApiFault, World};
 use tokio::time::sleep;
 
 use super::{BACKLOG, workers};
@@ -115,6 +115,28 @@ async fn a_new_clone_that_fails_its_check_finishes_its_jobs_too() {
     assert!(up.outcome.unwrap().text().contains("web003 will be removed after its last job"));
     bench.autoscale(&mut bench.controller(), MINUTE * 190).await;
     assert_eq!(bench.names(), ["web001", "web002"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_may_boot_at_any_moment_is_not_deleted() {
+    let bench = workers(1, BACKLOG);
+    let mut error = None;
+    bench.world.with(|world| {
+        world.inject(move |call| {
+            if call.method == "POST" && call.path == "/v2/droplets" {
+                error = Some(ApiError::unprocessable("not now"));
+            }
+            let is_of_droplet = call.path.starts_with("/v2/droplets/");
+            assert!(!(is_of_droplet && call.method == "DELETE"), "it tries to delete {}", call.path);
+            error.take_if(|_| is_of_droplet).map_or(ApiFault::None, ApiFault::Error)
+        });
+    });
+    let failure = bench.up().await.outcome.unwrap();
+    assert!(failure.text().contains("web002 is still booting"), "{failure:?}");
+    bench.set_backlog("24");
+    bench.autoscale(&mut bench.controller(), MINUTE * 15).await;
+    assert_eq!(bench.names(), ["web001", "web002"]);
+    assert_eq!(bench.traces(), [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]

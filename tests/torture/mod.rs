@@ -54,7 +54,9 @@ fn an_accepted_version_whose_clones_fail_names_the_way_out() {
 
 #[test]
 fn a_worker_that_boots_while_its_addition_is_undone_keeps_its_jobs() {
-    run::start(1469, false).unwrap_or_else(|broken| panic!("{broken}"));
+    for seed in [1469, 10434, 18869] {
+        run::start(seed, false).unwrap_or_else(|broken| panic!("{broken}"));
+    }
 }
 
 #[test]
