@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::scale::{Operator, confirm, result};
 use super::{rehearse, text};
 use crate::cloud::{Cloud, CloudErrorKind};
-use crate::cluster::plural;
+use crate::cluster::{Observation, plural};
 use crate::config::Origin;
 use crate::doctor::{Diagnosis, Facts, MissingScopes, Program, Topic, diagnose};
 use crate::findings::Level;
@@ -17,10 +17,11 @@ use crate::hook::is_executable;
 use crate::policy::Refusal;
 use crate::program::console::{Console, Style, safe};
 use crate::program::exit::{Exit, Failure};
+use crate::program::json::progress;
 use crate::program::options::OutputFormat;
 use crate::program::session::Session;
-use crate::scaling::{Change, Operation, OperationState, expired_tags, has_unfinished};
-use crate::worker::{DRAIN_PATIENCE, Evaluation};
+use crate::scaling::{Change, Operation, OperationState, expired_tags};
+use crate::worker::Evaluation;
 
 /// The arguments of `doctor`.
 #[derive(Debug, Clone, Default, Args)]
@@ -51,7 +52,7 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
                 return Err(error.into());
             }
             let found = [MissingScopes(missing).explain()];
-            console.show(|| document(&found, None), || report(&found, session, console.style))?;
+            console.show(|| document(&found, &[]), || report(&found, session, console.style))?;
             return Ok(Exit::Unauthorized);
         }
         evaluation => evaluation?,
@@ -63,14 +64,10 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     if let Some(lock) = observation.lock().filter(|_| args.fix && is_half_done) {
         return Err(Refusal::in_flight(lock, observation.at).into());
     }
-    let is_finishing = observation.finishing().next().is_some();
-    let has_lost_tags = !observation.lost.restorable.is_empty();
     let has_expired_tags = !expired_tags(observation, session.spec(), session.policy()).is_empty();
-    if !args.fix
-        || session.dry_run
-        || !(has_expired_tags || has_unfinished(observation) || has_lost_tags || is_finishing)
-    {
-        console.show(|| document(&found, None), || report(&found, session, console.style))?;
+    let has_work = is_half_done || observation.finishing().next().is_some() || has_lost_tags(observation);
+    if !args.fix || session.dry_run || !(has_work || has_expired_tags) {
+        console.show(|| document(&found, &[]), || report(&found, session, console.style))?;
         return Ok(exit_code(&found));
     }
     if session.config.read_only {
@@ -81,22 +78,33 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     }
     confirm(args.yes, "Finish interrupted operations, and delete expired tags?", console)?;
     let mut operator = Operator::new(controller, session, console)?;
-    let mut operation = operator.clean_up(&evaluation).await?;
-    operator.controller.start_drains(observation);
-    if is_finishing && operator.controller.wait_for_drains(DRAIN_PATIENCE).await {
-        operation = Some(operator.run(Operation::requested(Change::Recover)).await?);
-    }
-    if operation.is_none() && has_lost_tags {
-        operation = Some(operator.run(Operation::requested(Change::Replace)).await?);
-    }
+    let operations = Box::pin(repair(&mut operator, &evaluation)).await?;
     let found = check(session, &operator.controller.evaluate().await?).await;
     let text = || {
-        let result = operation.as_ref().map_or_else(String::new, |operation| result(operation, console.style));
-        let result = session.command_flags.complete(&result);
-        format!("\n{result}Now:\n{}", report(&found, session, console.style))
+        let results: String = operations.iter().map(|operation| result(operation, console.style)).collect();
+        format!("\n{}Now:\n{}", session.command_flags.complete(&results), report(&found, session, console.style))
     };
-    console.show(|| document(&found, operation.as_ref()), text)?;
+    console.show(|| document(&found, &operations), text)?;
     Ok(exit_code(&found))
+}
+
+fn has_lost_tags(observation: &Observation) -> bool {
+    !observation.lost.restorable.is_empty()
+}
+
+/// Finishes or undoes what was interrupted. Returns the operations that this took.
+async fn repair(operator: &mut Operator<'_>, evaluation: &Evaluation) -> Result<Vec<OperationState>, Failure> {
+    let observation = &evaluation.observation;
+    let mut operations = Vec::from_iter(operator.clean_up(evaluation).await?);
+    if operator.signals.was_received {
+        return Ok(operations);
+    }
+    operations.extend(operator.remove_idle(observation).await?);
+    if operations.is_empty() && has_lost_tags(observation) {
+        operations.push(operator.run(Operation::requested(Change::Replace)).await?);
+    }
+    operations.extend(operator.wait_for_creations(observation).await?);
+    Ok(operations)
 }
 
 /// Makes all checks. The scopes for changes only matter if changes are allowed.
@@ -151,7 +159,7 @@ fn waste(found: &[Diagnosis]) -> (f64, usize) {
     (monthly, found.iter().map(|diagnosis| diagnosis.unpriced).sum())
 }
 
-fn document(found: &[Diagnosis], operation: Option<&OperationState>) -> Value {
+fn document(found: &[Diagnosis], operations: &[OperationState]) -> Value {
     let (monthly, unpriced) = waste(found);
     let check = |diagnosis: &Diagnosis| {
         let mut check = json!(diagnosis);
@@ -165,7 +173,8 @@ fn document(found: &[Diagnosis], operation: Option<&OperationState>) -> Value {
         "checks": found.iter().map(check).collect::<Vec<_>>(),
         "monthly": monthly,
         "unpriced": unpriced,
-        "operation": operation.map(crate::program::json::progress),
+        "operation": operations.last().map(progress),
+        "operations": operations.iter().map(progress).collect::<Vec<_>>(),
     })
 }
 
@@ -206,10 +215,10 @@ mod tests {
     fn an_unknown_price_is_not_zero() {
         let wasted = Diagnosis { unpriced: 1, ..Diagnosis::of_configuration("web001 is off") };
         let found = [wasted.clone(), Diagnosis { monthly: Some(12.0), ..wasted }];
-        let report = document(&found, None);
+        let report = document(&found, &[]);
         assert_eq!((&report["monthly"], &report["unpriced"]), (&json!(12.0), &json!(2)));
         let text = summary(&found, "web", Style::default());
         assert!(text.ends_with("cost $12.00/mo.\nNo price is known for 2 droplets without traffic.\n"), "{text}");
-        assert_eq!(document(&[], None)["monthly"].to_string(), "0.0");
+        assert_eq!(document(&[], &[])["monthly"].to_string(), "0.0");
     }
 }

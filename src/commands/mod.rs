@@ -15,7 +15,6 @@ mod history;
 mod info;
 mod init;
 mod interface;
-mod jobs;
 mod limits;
 mod line;
 mod logs;
@@ -32,6 +31,7 @@ mod stdin;
 mod text;
 mod top;
 mod unlock;
+mod wait;
 
 pub use adopt::AdoptArgs;
 pub use backtest::BacktestArgs;

@@ -7,12 +7,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use clap::Args;
 use serde_json::Value;
 use tokio::sync::{Notify, watch};
-use tokio::time::sleep;
 
 use super::find::find_member;
 use super::text;
 use crate::cloud::ApiRequest;
-use crate::cluster::{DropletId, Member, Role, plural};
+use crate::cluster::{DropletId, Role, plural};
 use crate::policy::Refusal;
 use crate::program::console::{Console, Ink, Style, safe};
 use crate::program::exit::{Exit, Failure};
@@ -22,7 +21,7 @@ use crate::program::signals::Signals;
 use crate::program::{Stream, json};
 use crate::scaling::{
     Change, Operation, OperationKind, OperationState, Outcome, Plan, PlanOptions, Reporter, Selection, change_to_count,
-    has_unfinished, unfinished_clones,
+    has_unfinished,
 };
 use crate::worker::{Evaluation, allows_next};
 
@@ -244,12 +243,15 @@ pub struct Operator<'a> {
     pub created: watch::Sender<Option<(DropletId, String)>>,
     pub(super) session: &'a Session,
     pub(super) console: Console,
+    /// Whether the last refresh has failed while it waits.
+    pub(super) is_api_failing: bool,
 }
 
 impl<'a> Operator<'a> {
     /// From now on, signals interrupt operations instead of ending the program.
     pub fn new(controller: ApiController, session: &'a Session, console: Console) -> Result<Self, Failure> {
-        Ok(Self { controller, signals: Signals::listen()?, created: watch::Sender::new(None), session, console })
+        let (signals, created) = (Signals::listen()?, watch::Sender::new(None));
+        Ok(Self { controller, signals, created, session, console, is_api_failing: false })
     }
 
     /// Runs a confirmed operation, and waits for clones whose creation takes long. An unfinished operation comes first.
@@ -262,50 +264,11 @@ impl<'a> Operator<'a> {
             return Err(Failure::new(exit_code(&recovery), text));
         }
         let mut state = self.run(operation).await?;
-        if state.left_to_cloud().next().is_some() {
-            self.console.note(outcome(&state));
-            self.console.note("Waiting for that. You can press Ctrl-C: autoscaling or the next command will continue");
-        }
-        while exit_code(&state) == Exit::Done {
-            let left: Vec<DropletId> = state.left_to_cloud().collect();
-            if left.is_empty() {
-                break;
-            }
-            if !self.wait_for_creation(&left).await? {
-                state.outcome = Some(Outcome::Done("another dropscale has finished the addition".to_owned()));
-                break;
-            }
-            append(&mut state, self.run(Operation::requested(Change::Recover)).await?);
-        }
+        self.wait_for_additions(&mut state).await?;
         if state.kind == OperationKind::DOWN && !self.session.spec().clone.drain.is_empty() {
             Box::pin(self.wait_for_jobs(&mut state)).await?;
         }
         Ok(state)
-    }
-
-    /// Waits until DigitalOcean has created at least one of these clones. Returns false if others have finished their addition. A
-    /// signal ends the program.
-    async fn wait_for_creation(&mut self, clones: &[DropletId]) -> Result<bool, Failure> {
-        loop {
-            if !self.wait().await {
-                return Err(Failure::new(Exit::Failed, "exited while DigitalOcean was still creating the clone"));
-            }
-            // A failing API may recover.
-            let Ok(Evaluation { observation, .. }) = self.controller.evaluate().await else { continue };
-            if unfinished_clones(&observation).iter().any(|id| clones.contains(id)) {
-                return Ok(true);
-            } else if !clones.iter().any(|id| observation.member(*id).is_some_and(Member::is_pending)) {
-                return Ok(false);
-            }
-        }
-    }
-
-    /// Waits until the cluster is worth another look. Returns false after a signal.
-    pub async fn wait(&mut self) -> bool {
-        tokio::select! {
-            () = self.signals.receive() => false,
-            () = sleep(self.session.spec().timing.poll) => true,
-        }
     }
 
     /// Deletes expired tags, and finishes or undoes an unfinished operation.
@@ -337,17 +300,6 @@ impl<'a> Operator<'a> {
         self.session.flush_journal(self.console);
         Ok(state)
     }
-}
-
-/// Adds the phases and the result of a later operation that has continued this one.
-pub(super) fn append(state: &mut OperationState, rest: OperationState) {
-    for clone in &mut state.clones {
-        if let Some(continued) = rest.clones.iter().find(|other| other.droplet == clone.droplet) {
-            clone.phases.extend_from_slice(&continued.phases);
-            clone.outcome.clone_from(&continued.outcome);
-        }
-    }
-    (state.outcome, state.ended_at) = (rest.outcome, rest.ended_at);
 }
 
 /// Prints each phase to standard error.

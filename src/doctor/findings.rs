@@ -24,7 +24,8 @@ fn explain(group: &FindingGroup<'_>, facts: &Facts<'_>) -> Diagnosis {
         monthly: (!prices.is_empty()).then(|| prices.iter().sum()),
         unpriced: wasted.count() - prices.len(),
         fix: match first.kind {
-            FindingKind::PartlyCreated
+            FindingKind::BeingCreated { .. }
+            | FindingKind::PartlyCreated
             | FindingKind::PartlyRemoved
             | FindingKind::Drained
             | FindingKind::LeftOut
@@ -76,9 +77,13 @@ fn is_outdated(finding: &Finding, facts: &Facts<'_>) -> bool {
         (FindingKind::DropletsOutsideCluster { droplets }, _) => {
             droplets.iter().all(|id| find(*id).is_none_or(|droplet| droplet.has_tag(&facts.spec.tag)))
         }
-        (FindingKind::PartlyCreated | FindingKind::PartlyRemoved | FindingKind::Drained, Some(id)) => {
-            find(id).is_none_or(|droplet| droplet.pending().is_none() && droplet.draining().is_none())
-        }
+        (
+            FindingKind::BeingCreated { .. }
+            | FindingKind::PartlyCreated
+            | FindingKind::PartlyRemoved
+            | FindingKind::Drained,
+            Some(id),
+        ) => find(id).is_none_or(|droplet| droplet.pending().is_none() && droplet.draining().is_none()),
         (FindingKind::ForeignOperationTag { .. }, Some(id)) => find(id).is_none(),
         // An operation that has just started explains the rest.
         (_, Some(id)) => find(id).is_none_or(|droplet| droplet.pending().is_some() || droplet.draining().is_some()),

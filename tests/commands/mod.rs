@@ -9,6 +9,7 @@ mod output;
 mod rehearse;
 mod scale;
 mod usage;
+mod wait;
 mod watch;
 
 use std::io::{BufRead, BufReader, Read, Write};

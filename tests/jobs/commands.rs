@@ -98,6 +98,22 @@ fn doctor_names_an_idle_clone_and_removes_it() {
 }
 
 #[test]
+fn doctor_reports_each_repair() {
+    let (api, home) = (Api::new(2, 0.1), tempfile::tempdir().unwrap());
+    let settings = format!("{QUICK}\ntarget.cpu = 60\nclone.drain = 'true'");
+    fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+    let draining = |nonce| OperationTag { at: Timestamp::now(), nonce: Nonce::new(nonce) }.draining();
+    api.tag("web001", &draining(1));
+    for (clone, nonce) in [("web001", 1), ("web002", 2)] {
+        api.tag(clone, &draining(nonce).replace("draining", "finishing"));
+    }
+    let output = program(home.path(), &api, &["doctor", "--fix", "--yes", "-o", "text"]).output().unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(api.droplets(), ["base"], "{text}");
+    assert!(text.contains("done: web001 was removed") && text.contains("done: web002 was removed"), "{text}");
+}
+
+#[test]
 fn deploy_and_a_rehearsal_succeed() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
     api.world.with(|world| world.add_snapshot("next", Flaw::None));

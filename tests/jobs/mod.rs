@@ -1,6 +1,6 @@
 //! Clusters without a load balancer. This file has a cluster in virtual time, and `real` uses Redis and Prometheus.
 
-mod commands;
+pub mod commands;
 mod drain;
 mod health;
 mod metrics;
@@ -23,7 +23,7 @@ use crate::torture::run::workers::{Queue, Workers, use_workers};
 const BACKLOG: &str = "metrics.backlog = { command = 'count', per_droplet = 8 }";
 
 /// A configuration with these settings.
-fn configuration(settings: &str) -> String {
+pub fn configuration(settings: &str) -> String {
     format!(
         "[clusters.jobs]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = false\n{settings}\n"
     )
