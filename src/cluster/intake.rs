@@ -10,7 +10,10 @@ pub enum Intake<'a> {
     /// The load balancer selects its droplets by this tag, and checks them.
     ByTag(&'a LoadBalancer, &'a str),
     /// Droplets fetch jobs as soon as they have booted. `clone.check` checks them, and `clone.drain` lets them leave.
-    Jobs,
+    Jobs {
+        /// Whether `clone.drain` is set.
+        has_drain: bool,
+    },
 }
 
 impl<'a> From<&'a LoadBalancer> for Intake<'a> {
@@ -26,7 +29,7 @@ impl<'a> Intake<'a> {
     pub(crate) fn load_balancer(self) -> Option<&'a LoadBalancer> {
         match self {
             Self::ById(balancer) | Self::ByTag(balancer, _) => Some(balancer),
-            Self::Jobs => None,
+            Self::Jobs { .. } => None,
         }
     }
 
@@ -39,6 +42,10 @@ impl<'a> Intake<'a> {
 impl Observation {
     /// Returns how the droplets get their work. Fails if the configured load balancer is missing.
     pub(crate) fn require_intake(&self, spec: &ClusterSpec) -> Result<Intake<'_>, Problem> {
-        if spec.has_load_balancer() { self.require_load_balancer(spec).map(Intake::from) } else { Ok(Intake::Jobs) }
+        if spec.has_load_balancer() {
+            self.require_load_balancer(spec).map(Intake::from)
+        } else {
+            Ok(Intake::Jobs { has_drain: !spec.lacks_drain() })
+        }
     }
 }

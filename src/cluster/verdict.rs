@@ -62,6 +62,12 @@ pub enum ReleaseFailure {
         /// The droplet's name.
         name: String,
     },
+    /// A droplet without a load balancer is off, or its check fails or cannot run.
+    #[error("{name} is off or does not pass `clone.check`")]
+    Worker {
+        /// The droplet's name.
+        name: String,
+    },
     /// The load balancer answers more requests with an error.
     #[error("{:.1}% of all responses are server errors, {:.1}% before", since * 100.0, before * 100.0)]
     Errors {
@@ -113,6 +119,7 @@ impl Verdict {
             Self::Fails(ReleaseFailure::Unhealthy { .. }) => "unhealthy".to_owned(),
             Self::Fails(ReleaseFailure::Stopped { .. }) => "stopped".to_owned(),
             Self::Fails(ReleaseFailure::HealthUnknown { .. }) => "silent".to_owned(),
+            Self::Fails(ReleaseFailure::Worker { .. }) => "worker".to_owned(),
             Self::Fails(ReleaseFailure::Errors { before, since }) => format!("5xx-{}-{}", parts(before), parts(since)),
         }
     }
@@ -137,6 +144,7 @@ impl Verdict {
             "unhealthy" => Self::Fails(ReleaseFailure::Unhealthy { name }),
             "stopped" => Self::Fails(ReleaseFailure::Stopped { name }),
             "silent" => Self::Fails(ReleaseFailure::HealthUnknown { name }),
+            "worker" => Self::Fails(ReleaseFailure::Worker { name }),
             "5xx" => Self::Fails(ReleaseFailure::Errors { before: number()? / 1e4, since: number()? / 1e4 }),
             _ => return None,
         })
@@ -165,6 +173,9 @@ impl Verdict {
                     }
                 };
                 format!("about {} requests, {errors}", round_count(*requests))
+            }
+            Self::NotChecked(why @ Unchecked::NoLoadBalancer) => {
+                format!("only `clone.check` can judge it, because {why}")
             }
             Self::NotChecked(why) => format!("only the health check, because {why}. `clone.check` can check more"),
             Self::Fails(failure) => failure.to_string(),

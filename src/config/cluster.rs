@@ -163,7 +163,7 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Clone
         text("project", "the UUID of a project", is_name)
             .optional("same as the load balancer")
             .example("4e1bfbc3-dc3e-41f2-a18f-1b4d7ba71679"),
-        "The project. The token needs the scope `project:update`.",
+        "The project. The token needs the scope `project:update`. Without a load balancer, the default is your default project.",
     );
     let ssh_keys = input.read(
         &CLONE,

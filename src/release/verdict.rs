@@ -61,16 +61,18 @@ pub(super) enum Evidence {
 impl Rollout<'_> {
     /// Returns whether a new droplet is healthy, or `None` as long as that is unknown.
     pub(super) fn check_health(&self, new: &Member, is_proven: bool) -> Option<Result<(), ReleaseFailure>> {
-        let name = new.droplet.name.clone();
+        let name = || new.droplet.name.clone();
         let is_late = elapsed(new.droplet.created_at, self.observation.at).as_secs() > LONGEST_TRIAL_S;
         let has_no_check = !self.spec.has_load_balancer() && self.spec.clone.check.is_empty();
-        match new.health {
-            _ if !new.is_in_rotation() => Some(Err(ReleaseFailure::Stopped { name })),
-            Health::Unhealthy => Some(Err(ReleaseFailure::Unhealthy { name })),
-            Health::Healthy if is_proven => Some(Ok(())),
-            Health::Unknown if is_proven && has_no_check => Some(Ok(())),
-            _ => is_late.then_some(Err(ReleaseFailure::HealthUnknown { name })),
-        }
+        let failure = match new.health {
+            _ if !new.is_in_rotation() => ReleaseFailure::Stopped { name: name() },
+            Health::Unhealthy => ReleaseFailure::Unhealthy { name: name() },
+            Health::Healthy if is_proven => return Some(Ok(())),
+            Health::Unknown if is_proven && has_no_check => return Some(Ok(())),
+            _ if is_late => ReleaseFailure::HealthUnknown { name: name() },
+            _ => return None,
+        };
+        Some(Err(if self.spec.has_load_balancer() { failure } else { ReleaseFailure::Worker { name: name() } }))
     }
 
     /// Three bad samples in a row speak against a version. If they are only worse together, it is in doubt, but not for ever.

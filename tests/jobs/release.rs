@@ -27,7 +27,9 @@ async fn a_version_that_fails_its_check_is_taken_back_without_killing_its_jobs()
             sleep(after).await;
             bench.by_hand("web003", |world, id| world.set_unhealthy(id, true));
         };
-        tokio::join!(bench.deploy("a"), break_it).0.fails();
+        let story = tokio::join!(bench.deploy("a"), break_it).0.fails();
+        let story = format!("{story:?}");
+        assert!(after < MINUTE || story.contains("does not pass `clone.check`"), "{story}");
         assert_eq!((bench.versions(), bench.queue().killed.len()), (vec![OLD.to_owned(); 2], 0));
     }
 }

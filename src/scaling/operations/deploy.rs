@@ -112,9 +112,10 @@ fn describe_effort(rollout: &Rollout<'_>) -> String {
     let saved = timing.metrics_step * if rollout.is_judged() { 0 } else { 4 };
     let time =
         release_step_duration(timing).saturating_sub(saved).saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX));
+    let work = if rollout.spec.has_load_balancer() { "requests" } else { "jobs" };
     let total = rollout.monthly_costs().map(|(_, total)| format!(" Afterwards the cluster costs ${total:.2}/mo."));
     format!(
-        "This takes about {}, with up to {} more at a time ({} each). Meanwhile both versions get requests.{} If dropscale stops here, \
+        "This takes about {}, with up to {} more at a time ({} each). Meanwhile both versions get {work}.{} If dropscale stops here, \
          {continuation}.",
         format_duration(time),
         plural(batches.into_iter().max().unwrap_or(1).min(room), "droplet"),

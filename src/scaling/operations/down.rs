@@ -175,13 +175,17 @@ fn describe_removal(clone: &Member, spec: &ClusterSpec) -> &'static str {
 
 /// The requests that remove a clone, which may not exist yet.
 pub fn removal_requests<'a>(id: impl Display + Serialize + Copy, intake: impl Into<Intake<'a>>) -> Vec<ApiRequest> {
-    let mut requests = ApiRequest::add_tag("<draining>", id).to_vec();
-    match intake.into() {
+    let intake = intake.into();
+    let finishing = matches!(intake, Intake::Jobs { has_drain: true }).then_some("<finishing>");
+    let tags = || finishing.into_iter().chain(["<draining>"]);
+    let mut requests: Vec<ApiRequest> = tags().flat_map(|tag| ApiRequest::add_tag(tag, id)).collect();
+    match intake {
         Intake::ById(balancer) => requests.push(ApiRequest::detach(&balancer.id, &[id])),
         Intake::ByTag(_, tag) => requests.push(ApiRequest::untag_droplet(tag, id)),
-        Intake::Jobs => {}
+        Intake::Jobs { .. } => {}
     }
-    requests.extend([ApiRequest::shut_down(id), ApiRequest::delete_droplet(id), ApiRequest::delete_tag("<draining>")]);
+    requests.extend([ApiRequest::shut_down(id), ApiRequest::delete_droplet(id)]);
+    requests.extend(tags().rev().map(ApiRequest::delete_tag));
     requests
 }
 

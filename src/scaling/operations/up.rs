@@ -169,7 +169,7 @@ pub fn addition_requests(new: &NewDroplet, intake: Intake<'_>, spec: &ClusterSpe
         Intake::ByTag(_, tag) if !new.tags.iter().any(|other| other == tag) => {
             requests.extend(ApiRequest::add_tag(tag, "<clone>"));
         }
-        Intake::ByTag(..) | Intake::Jobs => {}
+        Intake::ByTag(..) | Intake::Jobs { .. } => {}
     }
     requests.extend(intake.project(spec).map(|project| ApiRequest::assign_to_project(project, "<clone>")));
     requests.push(ApiRequest::delete_tag("<pending>"));
