@@ -43,9 +43,9 @@ pub type Result<T> = std::result::Result<T, CloudError>;
 ///
 /// Lists are complete. Calls have a deadline, and are retried where repeating them is harmless.
 pub trait Cloud: Send + Sync + 'static {
-    /// Returns another handle to the same account. The log gets the requests that are sent with it.
+    /// Returns another handle to the same account. The requests that are sent with it are added to `recent`.
     #[must_use]
-    fn with_log(&self, log: &RecentRequests) -> Self
+    fn with_log(&self, recent: &RecentRequests) -> Self
     where
         Self: Sized;
 

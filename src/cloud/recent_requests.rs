@@ -35,7 +35,7 @@ impl RecentRequests {
         requests.push_back(request);
     }
 
-    /// Returns the requests since the last call and empties the log.
+    /// Returns the requests since the last call, and forgets them.
     #[must_use]
     pub fn take(&self) -> Vec<SentRequest> {
         mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner)).into()
@@ -48,11 +48,11 @@ mod tests {
 
     #[test]
     fn only_the_last_requests_are_kept() {
-        let log = RecentRequests::default();
+        let recent = RecentRequests::default();
         let sent = |number: u32| SentRequest { request: number.to_string(), status: Some(202), id: None };
-        (0..1000).for_each(|number| log.clone().add(sent(number)));
-        let kept = log.take();
+        (0..1000).for_each(|number| recent.clone().add(sent(number)));
+        let kept = recent.take();
         assert_eq!((kept.len(), kept[MAX_REQUESTS - 1].request.as_str()), (MAX_REQUESTS, "999"));
-        assert_eq!(log.take(), []);
+        assert_eq!(recent.take(), []);
     }
 }

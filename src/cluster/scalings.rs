@@ -1,5 +1,5 @@
-//! The cluster's log: what scaled it, when and why. Each scaling has one tag, so that a new machine knows about it, too. Clones get it in
-//! their create request. A removal only creates it in the account. Earlier releases ignore the tag.
+//! Scaling records: what scaled the cluster, when and why. Each scaling has one tag, so that a new machine knows about it, too.
+//! Clones get it in their create request. A removal only creates it in the account. Earlier versions ignore the tag.
 //!
 //! `dropscale-log:<prefix>:<unix>:<from>:<to>:<reason>:<host>`, with reasons such as `cpu-84-60`.
 

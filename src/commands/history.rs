@@ -1,4 +1,4 @@
-//! `history`: shows past operations, from the journals of this machine, the cluster's log, and DigitalOcean's list of recent actions.
+//! `history`: shows past operations, from the journals of this machine, the scaling records, and DigitalOcean's list of recent actions.
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
@@ -61,8 +61,7 @@ struct CloudHistory {
     /// The names of the cluster's droplets.
     droplets: HashMap<DropletId, String>,
     actions: Vec<DropletAction>,
-    /// The cluster's log.
-    log: Vec<ScalingRecord>,
+    scalings: Vec<ScalingRecord>,
     releases: Vec<PastRelease>,
 }
 
@@ -227,7 +226,7 @@ async fn read_cloud(
             .map(|droplet| (droplet.id, droplet.name))
             .collect(),
         actions: or_nothing(actions, "no actions on droplets", console),
-        log: ScalingRecord::parse_all(&spec.clone_prefix, tags.iter().map(|tag| tag.name.as_str())),
+        scalings: ScalingRecord::parse_all(&spec.clone_prefix, tags.iter().map(|tag| tag.name.as_str())),
         releases: or_nothing(releases, "no releases", console),
     })
 }
@@ -260,7 +259,7 @@ fn merge(records: Vec<Record>, cloud: CloudHistory) -> Vec<HistoryEntry> {
             |record: &Record| record.event != RecordKind::Ended || record.at.as_second() == entry.at.as_second();
         started.is_some_and(|record| record.operation.is_some() && is_running(record))
     };
-    entries.extend(cloud.log.into_iter().filter(|entry| !is_recorded(entry)).map(HistoryEntry::Scaling));
+    entries.extend(cloud.scalings.into_iter().filter(|entry| !is_recorded(entry)).map(HistoryEntry::Scaling));
     entries.extend(records.into_iter().map(|record| HistoryEntry::Step(Box::new(record))));
     entries.extend(cloud.releases.into_iter().map(Box::new).map(HistoryEntry::Release));
     entries.sort_by_key(HistoryEntry::at);

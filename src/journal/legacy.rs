@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_clones_that_the_first_release_added_are_found_and_only_once() {
+    fn only_clones_that_2f7c62e_added_are_found_and_only_once() {
         let record = |operation: &str, kind: &str, phase: &str, droplet: Option<u64>| -> Record {
             let text = format!(
                 r#"{{"journal":1,"at":"2025-11-24T12:00:00Z","cluster":"web","event":"phase_begun",

@@ -62,9 +62,9 @@ impl Journal {
         }
     }
 
-    /// Returns a reporter that records each step of an operation, with the requests in this log. First it records the decision that led
+    /// Returns a reporter that records each step of an operation, with its recent requests. First it records the decision that led
     /// to the operation. `report` receives the steps as well.
-    pub fn record(&self, operation: &Operation, log: RecentRequests, report: Reporter) -> Reporter {
+    pub fn record(&self, operation: &Operation, recent: RecentRequests, report: Reporter) -> Reporter {
         let Some(writer) = self.writer.clone() else { return report };
         let (cluster, account, clock) = (self.cluster.clone(), self.account.clone(), self.clock.clone());
         if let Some(decision) = &operation.decision {
@@ -74,7 +74,7 @@ impl Journal {
         let steps = Mutex::new(Steps::default());
         Arc::new(move |state: &OperationState| {
             let mut steps = steps.lock().unwrap_or_else(PoisonError::into_inner);
-            for record in steps.new_records(&cluster, state, clock.now(), &log) {
+            for record in steps.new_records(&cluster, state, clock.now(), &recent) {
                 writer.write(Record { account: account.clone(), ..record });
             }
             report(state);

@@ -31,7 +31,7 @@ impl Steps {
         cluster: &str,
         state: &OperationState,
         now: Timestamp,
-        log: &RecentRequests,
+        recent: &RecentRequests,
     ) -> Vec<Record> {
         let mut records = Vec::new();
         for (index, clone) in state.clones.iter().enumerate() {
@@ -51,7 +51,7 @@ impl Steps {
             self.is_finished = true;
         }
         if let Some(first) = records.first_mut() {
-            first.requests = log.take();
+            first.requests = recent.take();
         }
         records
     }

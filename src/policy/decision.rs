@@ -334,7 +334,7 @@ impl Decision {
         if self.action == ScalingAction::NoChange { 0 } else { self.desired.abs_diff(self.current).max(1) }
     }
 
-    /// The reason in a few characters, for the cluster's log.
+    /// The reason in a few characters, for a scaling record.
     #[must_use]
     pub fn logged_reason(&self) -> RecordedReason {
         match &self.reason {

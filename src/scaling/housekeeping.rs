@@ -68,7 +68,7 @@ fn written_at(tag: &str, prefix: &str) -> Option<Timestamp> {
         .or_else(|| Presence::parse(prefix, tag).map(|presence| presence.at))
 }
 
-/// The tags of past operations that no droplet has any more, and expired entries of the cluster's log.
+/// The tags of past operations that no droplet has any more, and expired scaling records.
 #[must_use]
 pub fn unused_tags(all: &[TagSummary], spec: &ClusterSpec, policy: &Policy, now: Timestamp) -> Vec<String> {
     let prefix = &spec.clone_prefix;
@@ -84,8 +84,8 @@ pub fn unused_tags(all: &[TagSummary], spec: &ClusterSpec, policy: &Policy, now:
             || tag == DRAIN_FAILED_TAG
     };
     let unused = all.iter().filter(|tag| tag.droplets == 0 && is_unused(&tag.name)).map(|tag| tag.name.clone());
-    let log = ScalingRecord::parse_all(prefix, all.iter().map(|tag| tag.name.as_str()));
-    unused.chain(ScalingRecord::expired(&log, now).iter().map(|entry| entry.tag(prefix))).collect()
+    let records = ScalingRecord::parse_all(prefix, all.iter().map(|tag| tag.name.as_str()));
+    unused.chain(ScalingRecord::expired(&records, now).iter().map(|entry| entry.tag(prefix))).collect()
 }
 
 #[cfg(test)]

@@ -55,8 +55,8 @@ pub(super) struct Run<C> {
     pub lease: OnceLock<Lease<C>>,
     /// The marker that it has written.
     pub marker: OnceLock<Marker>,
-    /// Its entry in the cluster's log.
-    pub log_tag: OnceLock<String>,
+    /// The tag of its scaling record.
+    pub record_tag: OnceLock<String>,
     /// Set if a removal has found that the cluster needs its clones.
     pub needs_clones: OnceLock<Refusal>,
     /// Set if a release has made progress (`None`), or has lost a droplet.
@@ -106,9 +106,9 @@ impl<C: Cloud> Run<C> {
         OperationTag { at: self.cloud.clock().now(), nonce: self.nonce.for_clone(index) }
     }
 
-    /// Returns the tag for the cluster's log, after which the cluster has this many droplets.
-    pub fn log(&self, observation: &Observation, count_after: usize) -> &String {
-        self.log_tag.get_or_init(|| {
+    /// Returns the tag of the scaling record, after which the cluster has this many droplets.
+    pub fn record_tag(&self, observation: &Observation, count_after: usize) -> &String {
+        self.record_tag.get_or_init(|| {
             let reason = match &self.operation.decision {
                 Some(decision) => decision.logged_reason(),
                 None => RecordedReason::word("manual"),

@@ -89,7 +89,7 @@ impl<C: Cloud> Scaler<C> {
             turn: AsyncMutex::default(),
             lease: OnceLock::new(),
             marker: OnceLock::new(),
-            log_tag: OnceLock::new(),
+            record_tag: OnceLock::new(),
             needs_clones: OnceLock::new(),
             release_result: OnceLock::new(),
             remains: Mutex::default(),
@@ -98,7 +98,7 @@ impl<C: Cloud> Scaler<C> {
         }
     }
 
-    /// Ends an operation: writes the backoff if it achieved nothing, deletes marker and log entry if it changed nothing, releases the
+    /// Ends an operation: writes the backoff if it achieved nothing, deletes marker and scaling record if it changed nothing, releases the
     /// lock, and reports the outcome.
     async fn finish(&self, run: &Run<C>, results: Vec<DropletResult>) -> OperationState {
         if run.operation.kind().is_scaling && !*self.stop.borrow() {
@@ -106,7 +106,7 @@ impl<C: Cloud> Scaler<C> {
         }
         if lock(&run.remains).is_empty() {
             let marker = run.marker.get().map(|marker| marker.tag(&run.spec.clone_prefix));
-            for tag in marker.iter().chain(run.log_tag.get()) {
+            for tag in marker.iter().chain(run.record_tag.get()) {
                 run.attempt(run.cloud.delete_tag(tag)).await;
             }
         }

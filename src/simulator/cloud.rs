@@ -29,8 +29,7 @@ pub struct SimulatedCloud {
     world: SharedWorld,
     clock: ServerClock,
     caller: u32,
-    /// Whether tags of releases are hidden.
-    is_second_release: bool,
+    hides_releases: bool,
     hooks: Arc<dyn Hooks>,
 }
 
@@ -38,7 +37,7 @@ impl SimulatedCloud {
     /// Returns a client with this local clock, which may differ from the world's.
     #[must_use]
     pub fn new(world: SharedWorld, clock: Arc<dyn Clock>) -> Self {
-        Self { world, clock: ServerClock::new(clock), caller: 0, is_second_release: false, hooks: Arc::new(Processes) }
+        Self { world, clock: ServerClock::new(clock), caller: 0, hides_releases: false, hooks: Arc::new(Processes) }
     }
 
     /// Replaces the user's programs, which cannot run in virtual time.
@@ -58,11 +57,11 @@ impl SimulatedCloud {
     /// with `dropscale-`, and stops when it sees an unknown one that starts with `dropscale:`.
     #[must_use]
     pub fn as_second_release(self) -> Self {
-        Self { is_second_release: true, ..self }
+        Self { hides_releases: true, ..self }
     }
 
     fn hide_tags(&self, droplet: &mut Droplet) {
-        if self.is_second_release {
+        if self.hides_releases {
             droplet.tags.retain(|tag| !tag.starts_with("dropscale-"));
             for tag in &mut droplet.tags {
                 for new in ["dropscale:releasing:", "dropscale:deploying:", "dropscale:limits:"] {
@@ -329,7 +328,7 @@ impl Cloud for SimulatedCloud {
                 name: name.to_owned(),
                 droplets: u64::try_from(droplets).unwrap_or(u64::MAX),
             };
-            let is_known = |(name, _): &(&str, usize)| !self.is_second_release || !name.starts_with("dropscale-");
+            let is_known = |(name, _): &(&str, usize)| !self.hides_releases || !name.starts_with("dropscale-");
             Ok(world.tags().into_iter().filter(is_known).map(summary).collect())
         })
         .await

@@ -81,8 +81,8 @@ pub(super) struct ClusterTask<'a, C> {
     must_refresh: bool,
     must_clear_name_cache: bool,
     outage: Outage,
-    /// The last scaling that the cluster's log contained when it was read.
-    logged_until: Option<Timestamp>,
+    /// The last scaling that had a record when the records were read.
+    recorded_until: Option<Timestamp>,
     /// The invoice, if the token may read it, and when to read it again.
     invoice: (Option<Vec<InvoiceItem>>, Option<Instant>),
     history_range: Duration,
@@ -123,7 +123,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
             must_refresh: false,
             must_clear_name_cache: false,
             outage: Outage::default(),
-            logged_until: None,
+            recorded_until: None,
             invoice: (None, None),
             history_range: range,
             samples_revision: None,
@@ -273,10 +273,10 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
             // The next scaling leads to another attempt.
             Ok(ClusterJob::ReadScalings(tags)) => {
                 let tags = tags.unwrap_or_default();
-                let log =
+                let records =
                     ScalingRecord::parse_all(&self.state.spec.clone_prefix, tags.iter().map(|tag| tag.name.as_str()));
-                if log != *self.state.log {
-                    self.state.log = Arc::new(log);
+                if records != *self.state.log {
+                    self.state.log = Arc::new(records);
                     self.needs_publish = true;
                 }
             }
@@ -346,13 +346,13 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         }
     }
 
-    /// Reads the cluster's log at the start, and after others have scaled the cluster.
+    /// Reads the scaling records at the start, and after others have scaled the cluster.
     fn read_scalings(&mut self, last_scaled_at: Timestamp) {
         // Old markers are deleted.
-        if self.operation.is_some() || self.logged_until.is_some_and(|known| last_scaled_at <= known) {
+        if self.operation.is_some() || self.recorded_until.is_some_and(|known| last_scaled_at <= known) {
             return;
         }
-        self.logged_until = Some(last_scaled_at);
+        self.recorded_until = Some(last_scaled_at);
         let cloud = Arc::clone(&self.shared.cloud);
         self.jobs.spawn(async move { ClusterJob::ReadScalings(cloud.tags().await) });
     }

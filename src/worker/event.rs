@@ -304,19 +304,19 @@ impl Serialize for Event {
 }
 
 impl ClusterState {
-    /// Returns all events, the newest first. What others did, and what happened before the first refresh, is known from the cluster's log
+    /// Returns all events, the newest first. What others did, and what happened before the first refresh, is known from the scaling records
     /// and from the load balancer.
     pub fn all_events(&self) -> impl Iterator<Item = Cow<'_, Event>> {
         let first = self.events.first().map(|event| event.at);
         let changes = changes(self.history.serving.samples());
-        let earlier = changes.filter(|change| first.is_none_or(|first| change.at < first) && !self.is_logged(change));
-        let logged = self.log.iter().filter(|entry| !self.was_operating(entry.at)).map(|entry| {
+        let earlier = changes.filter(|change| first.is_none_or(|first| change.at < first) && !self.is_recorded(change));
+        let recorded = self.log.iter().filter(|entry| !self.was_operating(entry.at)).map(|entry| {
             // These ids never collide with those of other events.
             let id = entry.at.as_millisecond().unsigned_abs() + 1;
             Event { id, at: entry.at, kind: EventKind::Scaled(entry.clone()), count: 1 }
         });
         let mut all: Vec<Cow<Event>> = self.events.iter().rev().map(Cow::Borrowed).collect();
-        all.extend(logged.chain(earlier).map(Cow::Owned));
+        all.extend(recorded.chain(earlier).map(Cow::Owned));
         // Events of the same second keep their order.
         all.sort_by_key(|event| Reverse(event.at.as_second()));
         all.into_iter()
@@ -340,8 +340,8 @@ impl ClusterState {
         }
     }
 
-    /// Returns true if the log explains a change in the number of serving droplets.
-    fn is_logged(&self, change: &Event) -> bool {
+    /// Returns true if a scaling record explains a change in the number of serving droplets.
+    fn is_recorded(&self, change: &Event) -> bool {
         let EventKind::ServingChanged { from, to } = change.kind else { return false };
         let is_same = |entry: &ScalingRecord| {
             (entry.from < entry.to) == (from < to) && elapsed(entry.at, change.at) <= SAME_CHANGE

@@ -37,11 +37,11 @@ impl<C: Cloud> OperationRunner<C> {
 
     /// Runs an operation until it ends. When `stop` resolves, it releases its lock and ends, and any controller can finish it.
     pub async fn run(self, operation: Operation, report: Reporter, stop: impl Future<Output = ()>) -> OperationState {
-        let log = RecentRequests::default();
-        let cloud = Arc::new(self.cloud.with_log(&log));
+        let recent = RecentRequests::default();
+        let cloud = Arc::new(self.cloud.with_log(&recent));
         let observer = self.observer.with_cloud(Arc::clone(&cloud));
         let scaler = Scaler::new(cloud, self.spec, self.policy, self.nonces);
-        let report = self.journal.record(&operation, log, report);
+        let report = self.journal.record(&operation, recent, report);
         let mut running = Box::pin(scaler.run(observer, operation, report));
         tokio::select! {
             biased;

@@ -92,7 +92,7 @@ pub struct ClusterState {
     pub operation_counts: BTreeMap<(&'static str, bool), u64>,
     /// The events, oldest first.
     pub events: Arc<Vec<Event>>,
-    /// The cluster's log: what has scaled it on any machine, the newest entry last.
+    /// The scaling records of all machines, the newest last.
     pub log: Arc<Vec<ScalingRecord>>,
     /// What the cluster costs this month. Only known for a cluster that someone looks at.
     pub bill: Option<Bill>,

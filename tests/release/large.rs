@@ -69,7 +69,7 @@ async fn release_beside_the_service(clones: u32) -> String {
         started.elapsed().as_secs() / 60,
         times.len() - before
     );
-    assert!(minute <= 250 && hour <= 5000, "{row}");
+    assert!(minute <= 250 && hour <= 5000 && started.elapsed() <= MINUTE * 135, "{row}");
     row
 }
 

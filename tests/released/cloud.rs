@@ -78,7 +78,7 @@ async fn locks_and_backoffs_of_every_release_are_respected() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn clones_that_the_journal_of_the_first_release_names_are_adopted_once() {
+async fn clones_that_the_journal_of_2f7c62e_names_are_adopted_once() {
     let bench = Bench::new("");
     bench.make("web002", &["web"]);
     bench.make("web003", &["web"]);

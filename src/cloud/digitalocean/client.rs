@@ -142,8 +142,8 @@ impl fmt::Debug for Client {
 }
 
 impl Cloud for Client {
-    fn with_log(&self, log: &RecentRequests) -> Self {
-        Self { connection: self.connection.clone().with_log(log) }
+    fn with_log(&self, recent: &RecentRequests) -> Self {
+        Self { connection: self.connection.clone().recording_to(recent) }
     }
 
     async fn droplets(&self, tag: &str) -> Result<Vec<Droplet>> {

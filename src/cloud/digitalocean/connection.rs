@@ -21,7 +21,7 @@ const MAX_MINUTE_WAIT: Duration = Duration::from_secs(70);
 /// This many characters of the token at the end of a text that was cut off are removed as well.
 const MIN_TOKEN_PART: usize = 6;
 
-/// Connections, rate limits, clock and token, which clones share. Each may have its own log.
+/// Connections, rate limits, clock and token, which clones share. Each may have its own recent requests.
 #[derive(Clone)]
 pub struct Connection {
     http: Arc<Http>,
@@ -31,7 +31,7 @@ pub struct Connection {
     clock: ServerClock,
     started_at: Instant,
     rate_limiter: Arc<Mutex<RateLimiter>>,
-    log: RecentRequests,
+    recent: RecentRequests,
 }
 
 /// A request that counts as in flight until this is dropped.
@@ -51,13 +51,13 @@ impl Connection {
             clock: ServerClock::new(options.clock.clone()),
             started_at: Instant::now(),
             rate_limiter: Arc::new(Mutex::new(RateLimiter::new(Usage::default().hour_limit, options.minute_limit))),
-            log: RecentRequests::default(),
+            recent: RecentRequests::default(),
             options,
         })
     }
 
-    pub fn with_log(self, log: &RecentRequests) -> Self {
-        Self { log: log.clone(), ..self }
+    pub fn recording_to(self, recent: &RecentRequests) -> Self {
+        Self { recent: recent.clone(), ..self }
     }
 
     pub fn api_url(&self) -> &ApiUrl {
@@ -146,7 +146,7 @@ impl Connection {
         let request_id = headers.request_id.map(|id| remove_token(&text::clean(&id), token));
         if request.method != reqwest::Method::GET || result.is_err() {
             let id = request_id.clone();
-            self.log.add(SentRequest { request: request.to_string(), status: headers.status, id });
+            self.recent.add(SentRequest { request: request.to_string(), status: headers.status, id });
         }
         tracing::trace!(
             %request,

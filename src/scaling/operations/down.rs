@@ -195,8 +195,8 @@ impl<C: Cloud> Run<C> {
         let start = self.start();
         let (observation, planned) = start.lock_cluster().await?;
         start.write_marker().await?;
-        // Without it, only the log is incomplete.
-        self.attempt(self.cloud.create_tag(self.log(&observation, planned.count_after))).await;
+        // Without it, only `history` is incomplete.
+        self.attempt(self.cloud.create_tag(self.record_tag(&observation, planned.count_after))).await;
         let work = self.work_on(planned.existing().iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
         // Tagged only when it is the clone's turn, because the time says since when it has been draining.
         let observation = &observation;

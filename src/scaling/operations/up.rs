@@ -191,7 +191,7 @@ impl<C: Cloud> Run<C> {
         let new = |(index, name): (usize, &String)| {
             let operation = self.operation_tag(index);
             let mut new = new_droplet(&observation, &self.spec, base, name, &operation)?;
-            new.tags.push(self.log(&observation, planned.count_after).clone());
+            new.tags.push(self.record_tag(&observation, planned.count_after).clone());
             Ok((new, operation))
         };
         let new = planned.new_names().iter().enumerate().map(new).collect::<Result<Vec<_>, Refusal>>()?;

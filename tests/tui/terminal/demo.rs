@@ -57,6 +57,21 @@ fn a_clone_is_added_and_removed() {
 }
 
 #[test]
+fn one_key_releases_a_working_version_and_another_a_broken_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let scenario = folder.path().join("quick.toml");
+    let versions = "versions = [{ name = 'web-v3', flaw = 'dead' }, { name = 'web-v2' }]";
+    std::fs::write(&scenario, format!("{QUICK}{versions}")).unwrap();
+    for (key, snapshot) in [("v", "web-v2"), ("V", "web-v3")] {
+        let mut pty = start_with(&["--scenario", scenario.to_str().unwrap()]);
+        pty.expect("web001");
+        pty.keys(key);
+        pty.keys("R");
+        pty.expect(&format!("release {snapshot}, from"));
+    }
+}
+
+#[test]
 fn the_demo_scales_by_itself_and_quitting_reports_what_is_unfinished() {
     let mut pty = start();
     pty.expect("web-base");
