@@ -4,7 +4,7 @@
 use serde_json::Value;
 use tokio::sync::Notify;
 
-use super::{scale, status, text};
+use super::{scale, status, text, wait};
 use crate::policy::Refusal;
 use crate::program::auto::AutoResult;
 use crate::program::console::Console;
@@ -47,6 +47,7 @@ impl AutoRun {
         let work = controller.act(&evaluation, scale::reporter(console), stop.notified());
         let operation = signals.guard(work, &stop, console).await?;
         session.flush_journal(console);
+        wait::warn_of_drain_errors(controller, console);
         let result = operation.map_or(AutoResult::NoChange, |operation| AutoResult::Operation(Box::new(operation)));
         Ok(Self { evaluation, result })
     }

@@ -8,8 +8,9 @@ use super::scale::{Operator, exit_code, outcome};
 use crate::cluster::{DropletId, Member, Observation, format_duration, plural};
 use crate::findings::{Finding, FindingKind};
 use crate::policy::Refusal;
-use crate::program::console::safe;
+use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
+use crate::program::session::ApiController;
 use crate::scaling::{Change, Operation, OperationState, Outcome, has_unfinished, unfinished_clones};
 use crate::worker::{DRAIN_PATIENCE, Evaluation};
 
@@ -110,7 +111,9 @@ impl Operator<'_> {
         }
         self.console.note(&format!("Waiting for `clone.drain`, for {} at most", format_duration(DRAIN_PATIENCE)));
         self.controller.start_drains(observation);
-        if !self.wait_for_drains(DRAIN_PATIENCE).await? {
+        let is_any_idle = self.wait_for_drains(DRAIN_PATIENCE).await?;
+        warn_of_drain_errors(&mut self.controller, self.console);
+        if !is_any_idle {
             return Ok(None);
         }
         self.run(Operation::requested(Change::Recover)).await.map(Some)
@@ -137,7 +140,8 @@ impl Operator<'_> {
                     }
                     return Ok(());
                 }
-                check_drains(&evaluation, &ids)?;
+                check_drains(&evaluation, &ids)
+                    .inspect_err(|_| warn_of_drain_errors(&mut self.controller, self.console))?;
                 if !std::mem::replace(&mut has_waited, true) {
                     self.announce_wait(state);
                 }
@@ -155,6 +159,11 @@ impl Operator<'_> {
             }
         }
     }
+}
+
+/// Prints why drain commands have failed. Other machines only see that they have.
+pub(super) fn warn_of_drain_errors(controller: &mut ApiController, console: Console) {
+    controller.drain_errors().for_each(|error| console.warn(&safe(error, console.style)));
 }
 
 fn stopped() -> Failure {

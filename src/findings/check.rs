@@ -190,7 +190,7 @@ fn check_droplet(member: &Member, observation: &Observation, spec: &ClusterSpec,
             FindingKind::BeingCreated { since, usual: observation.creation_time }
         } else if member.is_rolling() {
             FindingKind::LeftOut
-        } else if droplet.is_reported_idle(observation.at) {
+        } else if droplet.is_reported_idle(observation.at) || (member.is_off() && droplet.finishing().is_some()) {
             FindingKind::Drained
         } else if member.is_draining() {
             FindingKind::PartlyRemoved

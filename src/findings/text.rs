@@ -201,6 +201,9 @@ impl FindingGroup<'_> {
             FindingKind::Finishing { .. } | FindingKind::Drained => {
                 "Autoscaling or `dropscale doctor --fix` continues the removal."
             }
+            FindingKind::NotDrained(StuckDrain::Fails) => {
+                "Autoscaling removes no other clone meanwhile. `dropscale doctor --fix` shows the error."
+            }
             FindingKind::NotDrained(_) => "Autoscaling removes no other clone meanwhile.",
             FindingKind::ForeignOperationTag { .. } => "dropscale ignores the tag.",
             FindingKind::Off | FindingKind::NeverActive | FindingKind::Detached | FindingKind::Unhealthy => {

@@ -196,8 +196,9 @@ impl<C: Cloud> Observer<C> {
     /// Reads everything, including metrics that can have new samples.
     pub async fn observe(&mut self) -> Result<Observation, CloudError> {
         let mut observation = self.read().await?;
-        Box::pin(self.read_own_metrics(observation.at)).await;
         Box::pin(self.run_own_checks(&mut observation)).await;
+        // The checks can take long, and the decision needs current values.
+        Box::pin(self.read_own_metrics(observation.at)).await;
         self.measure(observation).await
     }
 

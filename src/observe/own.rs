@@ -22,6 +22,12 @@ pub(super) struct OwnReader {
     last: Option<(Timestamp, Result<SourceValue, SourceError>)>,
     /// How much of its past has been requested.
     known_range: Duration,
+    /// The last time at which two readings in a row had failed or had a warning.
+    gap_until: Option<Timestamp>,
+}
+
+fn is_reliable(result: &Result<SourceValue, SourceError>) -> bool {
+    result.as_ref().is_ok_and(|value| value.warning.is_none())
 }
 
 impl<C: Cloud> Observer<C> {
@@ -29,7 +35,7 @@ impl<C: Cloud> Observer<C> {
     pub(crate) fn with_own_metrics(self, origins: &BTreeMap<Metric, MetricOrigin>) -> Self {
         let reader = |(metric, origin): (&Metric, _)| {
             let source = sources::open(origin, self.cloud.hooks());
-            OwnReader { metric: *metric, source, last: None, known_range: Duration::ZERO }
+            OwnReader { metric: *metric, source, last: None, known_range: Duration::ZERO, gap_until: None }
         };
         Self { own: origins.iter().map(reader).collect(), ..self }
     }
@@ -50,6 +56,9 @@ impl<C: Cloud> Observer<C> {
                 reader.known_range = range;
             }
             samples.extend(result.iter().map(|result| Sample { at: now, value: result.value }));
+            if !is_reliable(&result) && reader.last.as_ref().is_some_and(|(_, last)| !is_reliable(last)) {
+                reader.gap_until = Some(now);
+            }
             reader.last = Some((now, result));
             (reader.metric, samples)
         });
@@ -61,7 +70,7 @@ impl<C: Cloud> Observer<C> {
     /// Adds the metrics whose last reading has succeeded. The others are unknown at once, whatever was known before.
     pub(super) fn fill_in_own_metrics(&self, observation: &mut Observation) {
         let serving = observation.serving().count() as f64;
-        for OwnReader { metric, last, .. } in &self.own {
+        for OwnReader { metric, last, gap_until, .. } in &self.own {
             let Some((at, result)) = last else { continue };
             let error = result.as_ref().map_or_else(|error| Some(error.to_string()), |it| it.warning.clone());
             let is_complete = error.is_none();
@@ -69,7 +78,10 @@ impl<C: Cloud> Observer<C> {
             let Some(SourceValue { value, .. }) = result.as_ref().ok().filter(|_| serving > 0.0) else { continue };
             let value = if metric.is_total() { value / serving } else { *value };
             observation.cluster_readings.insert(*metric, Reading { value, at: *at });
-            let loads = self.unbroken_samples(*metric).iter().map(|sample| self.own_load(*metric, *sample, serving));
+            // While the warnings last, their values can still add droplets.
+            let gap_until = gap_until.filter(|_| is_complete);
+            let samples = self.unbroken_samples(*metric).iter().filter(|sample| Some(sample.at) > gap_until);
+            let loads = samples.map(|sample| self.own_load(*metric, *sample, serving));
             observation.history.extend(loads.map(|load| LoadSample { missing: usize::from(!is_complete), ..load }));
         }
         observation.history.sort_by_key(|sample| sample.at);

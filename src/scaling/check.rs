@@ -8,6 +8,7 @@ use super::result::Stop;
 use super::work::DropletWork;
 use crate::cloud::Cloud;
 use crate::cluster::{Droplet, FailureClass, format_duration};
+use crate::hook::HookError;
 use crate::observe::call_for;
 
 /// The pause between two runs.
@@ -26,6 +27,10 @@ impl<C: Cloud> DropletWork<'_, C> {
             let Err(error) = self.run.cloud.hooks().run(call_for(droplet, &spec.clone.check)).await else {
                 return Ok(());
             };
+            // As the health check, it is then unknown. That must not stop scaling, but it is no reason to accept a version.
+            if matches!(error, HookError::CannotRun(_)) && !spec.has_load_balancer() && !self.run.is_release() {
+                return Ok(());
+            }
             if Instant::now() + PAUSE >= deadline {
                 let (name, time) = (&droplet.name, format_duration(spec.timing.health));
                 let text = format!("{name} did not pass {program} within {time} ({error})");

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
+
 use super::Phase;
 use super::result::{Achievement, Done, Stop};
 use super::run::Remains;
@@ -79,6 +81,10 @@ impl<C: Cloud> DropletWork<'_, C> {
     pub async fn mark_finishing(&self, droplet: &Droplet) -> Result<(), Stop> {
         self.enter(Phase::Mark);
         if droplet.finishing().is_none() {
+            // It is left from a removal that a person has ended.
+            if droplet.has_tag(DRAIN_FAILED_TAG) {
+                self.change(|| self.run.cloud.untag_droplet(DRAIN_FAILED_TAG, droplet.id)).await?;
+            }
             self.tag(&self.run.operation_tag(self.index).finishing(), droplet.id).await?;
         }
         self.set_remains(Some(Remains::Visible));
@@ -95,38 +101,51 @@ impl<C: Cloud> DropletWork<'_, C> {
     }
 }
 
+/// What the drain command says about a clone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DrainAnswer {
+    /// It can be removed.
+    Idle,
+    /// It has to be asked again.
+    Busy,
+    Failed(HookError),
+}
+
 /// Runs the drain command for a finishing clone once, and stores its answer as a tag. This needs no lock: the removal checks everything
-/// again. Returns true if the clone is idle.
-pub async fn ask_if_idle(cloud: &impl Cloud, spec: &ClusterSpec, droplet: &Droplet) -> Result<bool, CloudError> {
+/// again.
+pub async fn ask_if_idle(cloud: &impl Cloud, spec: &ClusterSpec, droplet: &Droplet) -> Result<DrainAnswer, CloudError> {
     let limit = spec.clone.drain_timeout.max(SHORTEST_LIMIT);
     let call = HookCall { limit, has_output: true, ..call_for(droplet, &spec.clone.drain) };
     // Powering it off is how a person gives its jobs up.
     let answer = if droplet.is_off() { Ok(String::new()) } else { cloud.hooks().run(call).await };
     let had_failed = droplet.has_tag(DRAIN_FAILED_TAG);
     match answer {
-        Ok(_) => return report_idle(cloud, spec, droplet).await,
+        Ok(_) => report_idle(cloud, spec, droplet).await,
         Err(HookError::Failed { code: Some(BUSY), .. }) if had_failed => {
             cloud.untag_droplet(DRAIN_FAILED_TAG, droplet.id).await?;
+            Ok(DrainAnswer::Busy)
         }
         // The time in the finishing tag shows a timeout.
-        Err(HookError::Failed { code: Some(BUSY), .. } | HookError::TimedOut) => {}
-        Err(_) if had_failed => {}
+        Err(HookError::Failed { code: Some(BUSY), .. } | HookError::TimedOut) => Ok(DrainAnswer::Busy),
         Err(error) => {
-            tracing::warn!(cluster = spec.name, "clone.drain failed for {}: {error}", droplet.name);
-            cloud.add_tag(DRAIN_FAILED_TAG, droplet.id).await?;
+            if !had_failed {
+                cloud.add_tag(DRAIN_FAILED_TAG, droplet.id).await?;
+            }
+            Ok(DrainAnswer::Failed(error))
         }
     }
-    Ok(false)
 }
 
-async fn report_idle(cloud: &impl Cloud, spec: &ClusterSpec, asked: &Droplet) -> Result<bool, CloudError> {
+async fn report_idle(cloud: &impl Cloud, spec: &ClusterSpec, asked: &Droplet) -> Result<DrainAnswer, CloudError> {
     // The command may have run for hours.
     let droplet = cloud.droplet(asked.id).await?;
     let is_unchanged =
         droplet.finishing() == asked.finishing() && (droplet.is_off() || !asked.is_off()) && !droplet.is_kept(spec);
-    let Some(operation) = droplet.finishing().filter(|_| is_unchanged) else { return Ok(false) };
+    let Some(operation) = droplet.finishing().filter(|_| is_unchanged) else { return Ok(DrainAnswer::Busy) };
     if droplet.draining().is_none() {
-        cloud.add_tag(&OperationTag { at: cloud.clock().now(), ..operation }.draining(), droplet.id).await?;
+        // This report has already expired, because the droplet takes jobs again if it is powered on.
+        let at = if droplet.is_off() { Timestamp::UNIX_EPOCH } else { cloud.clock().now() };
+        cloud.add_tag(&OperationTag { at, ..operation }.draining(), droplet.id).await?;
     }
-    Ok(true)
+    Ok(DrainAnswer::Idle)
 }

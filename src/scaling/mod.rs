@@ -30,7 +30,7 @@ mod work;
 
 pub use adopt::{AdoptError, adopt, check_adoptable, operation_tags};
 pub use housekeeping::{delete_tags, expired_tags, has_recent_unused_tags, unused_tags};
-pub(crate) use jobs::ask_if_idle;
+pub(crate) use jobs::{DrainAnswer, ask_if_idle};
 pub use lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
 pub(crate) use leave::{Departure, LeaveError};
 pub use operation::{Operation, OperationKind};

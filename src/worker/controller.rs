@@ -283,10 +283,9 @@ impl<C: Cloud> Controller<C> {
             return Some(self.run(operation, report, stop).await);
         }
         let operation = tokio::select! {
-                                biased;
+            biased;
             operation = self.removal_after_drains(evaluation) => operation?,
             () = &mut stop => return None,
-
         };
         Some(self.run(operation, report, stop).await)
     }

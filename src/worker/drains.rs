@@ -9,15 +9,39 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Controller;
 use crate::cloud::Cloud;
-use crate::cluster::{DropletId, Member, Observation};
-use crate::scaling::{ask_if_idle, has_unfinished};
+use crate::cluster::{Droplet, DropletId, Member, Observation};
+use crate::scaling::{DrainAnswer, ask_if_idle, has_unfinished};
 
 /// The commands that are running. Dropping this kills them, and the next controller starts them again.
 #[derive(Default)]
 pub(super) struct Drains {
-    /// Each returns true if its clone is idle.
-    tasks: JoinSet<bool>,
+    tasks: JoinSet<(Droplet, DrainAnswer)>,
     running: BTreeMap<DropletId, AbortHandle>,
+    /// The clones whose command has failed when it last ran, with a description.
+    errors: BTreeMap<DropletId, String>,
+}
+
+impl Drains {
+    /// Remembers an answer, and logs an error once. Returns true if the clone is idle.
+    fn record(&mut self, (droplet, answer): (Droplet, DrainAnswer), cluster: &str) -> bool {
+        let previous = self.errors.remove(&droplet.id);
+        if let DrainAnswer::Failed(error) = &answer {
+            let text = format!("`clone.drain` failed for {}: {error}", droplet.name);
+            if previous.as_ref() != Some(&text) {
+                tracing::warn!(cluster, "{text}");
+            }
+            self.errors.insert(droplet.id, text);
+        }
+        answer == DrainAnswer::Idle
+    }
+
+    fn record_finished(&mut self, cluster: &str) {
+        while let Some(result) = self.tasks.try_join_next() {
+            if let Ok(answer) = result {
+                self.record(answer, cluster);
+            }
+        }
+    }
 }
 
 impl<C: Cloud> Controller<C> {
@@ -28,8 +52,9 @@ impl<C: Cloud> Controller<C> {
         };
         let is_allowed = observation.require_known_tags().is_ok();
         let clones: Vec<&Member> = observation.finishing().filter(|_| is_allowed).filter(can_ask).collect();
-        let Drains { tasks, running } = &mut self.drains;
-        while tasks.try_join_next().is_some() {}
+        self.drains.record_finished(&self.spec.name);
+        let Drains { tasks, running, errors } = &mut self.drains;
+        errors.retain(|id, _| clones.iter().any(|clone| clone.droplet.id == *id));
         running.retain(|id, task| {
             // A command that waits for a droplet would not notice that it was powered off.
             let is_needed =
@@ -42,16 +67,25 @@ impl<C: Cloud> Controller<C> {
         for clone in clones {
             let (cloud, spec, droplet) = (Arc::clone(&self.cloud), Arc::clone(&self.spec), clone.droplet.clone());
             // After an error of the API, the next refresh asks again.
-            let ask = async move { ask_if_idle(&*cloud, &spec, &droplet).await.unwrap_or(false) };
+            let ask = async move {
+                let answer = ask_if_idle(&*cloud, &spec, &droplet).await.unwrap_or(DrainAnswer::Busy);
+                (droplet, answer)
+            };
             running.entry(clone.droplet.id).or_insert_with(|| tasks.spawn(ask));
         }
+    }
+
+    /// Returns the errors of the commands that failed when they last ran.
+    pub(crate) fn drain_errors(&mut self) -> impl Iterator<Item = &String> {
+        self.drains.record_finished(&self.spec.name);
+        self.drains.errors.values()
     }
 
     /// Waits this long for the commands. Returns true as soon as all have ended, if a clone can be removed now.
     pub(crate) async fn wait_for_drains(&mut self, longest: Duration) -> bool {
         let (deadline, mut is_any_idle) = (Instant::now() + longest, false);
-        while let Ok(Some(is_idle)) = timeout_at(deadline, self.drains.tasks.join_next()).await {
-            is_any_idle |= is_idle.unwrap_or(false);
+        while let Ok(Some(result)) = timeout_at(deadline, self.drains.tasks.join_next()).await {
+            is_any_idle |= result.is_ok_and(|answer| self.drains.record(answer, &self.spec.name));
         }
         // Lists are updated late.
         let deadline = Instant::now() + self.spec.timing.poll;

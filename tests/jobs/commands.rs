@@ -98,6 +98,20 @@ fn doctor_names_an_idle_clone_and_removes_it() {
 }
 
 #[test]
+fn each_command_that_runs_a_failing_drain_shows_its_error() {
+    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+    let settings = format!("{QUICK}\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'echo no route >&2; exit 255']");
+    fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+    for arguments in [&["down", "--yes"][..], &["doctor", "--fix", "--yes"], &["auto"]] {
+        let errors = String::from_utf8(program(home.path(), &api, arguments).output().unwrap().stderr).unwrap();
+        assert!(
+            errors.contains("`clone.drain` failed for web001: exit status: 255: no route"),
+            "{arguments:?}: {errors}"
+        );
+    }
+}
+
+#[test]
 fn doctor_reports_each_repair() {
     let (api, home) = (Api::new(2, 0.1), tempfile::tempdir().unwrap());
     let settings = format!("{QUICK}\ntarget.cpu = 60\nclone.drain = 'true'");

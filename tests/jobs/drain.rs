@@ -1,7 +1,8 @@
 //! No removal interrupts a job.
 
-use std::future::pending;
+use std::future::{pending, ready};
 use std::sync::Arc;
+use std::time::Duration;
 
 use dropscale::cluster::PROTECT_TAG;
 use dropscale::scaling::{Change, Outcome, PlanOptions, Selection};
@@ -14,6 +15,22 @@ use crate::scaling::bench::{Bench, pending as operation};
 
 fn tag_first_clone(bench: &Bench, tag: &str) {
     bench.by_hand("web001", |world, id| world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id)).unwrap());
+}
+
+fn delete_finishing_tags(bench: &Bench) {
+    for tag in bench.traces().iter().filter(|tag| tag.starts_with("dropscale:finishing:")) {
+        bench.world.with(|world| world.delete_tag(tag)).unwrap();
+    }
+}
+
+impl Bench {
+    /// Lets a controller run the drain command, and stops it before it removes anything.
+    async fn ask_drain_command(&self) {
+        let mut controller = self.controller();
+        let evaluation = controller.evaluate().await.unwrap();
+        controller.act(&evaluation, Arc::new(|_| {}), ready(())).await;
+        sleep(MINUTE).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -86,6 +103,47 @@ async fn after_the_timeout_a_clone_stays_until_a_person_powers_it_off() {
     bench.by_hand("web002", World::power_off);
     bench.autoscale(&mut controller, MINUTE * 3).await;
     assert_eq!(bench.names(), ["web001"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_is_powered_on_again_has_to_drain_again() {
+    let bench = workers(1, BACKLOG);
+    bench.set_backlog("0");
+    bench.down().await;
+    bench.by_hand("web001", World::power_off);
+    sleep(MINUTE).await;
+    bench.ask_drain_command().await;
+    bench.reports("Info: web001 has no jobs left").await;
+    bench.by_hand("web001", World::power_on).unwrap();
+    sleep(MINUTE * 2).await;
+    bench.autoscale(&mut bench.controller(), MINUTE * 20).await;
+    assert_eq!(bench.finishing(), ["web001"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_protected_clone_can_be_kept_although_it_was_reported_idle() {
+    let bench = workers(1, BACKLOG);
+    bench.queue().job_time = Duration::ZERO;
+    bench.down().await;
+    bench.ask_drain_command().await;
+    bench.reports("web001 has no jobs left").await;
+    tag_first_clone(&bench, PROTECT_TAG);
+    delete_finishing_tags(&bench);
+    bench.autoscale(&mut bench.controller(), MINUTE * 20).await;
+    assert_eq!((bench.names(), bench.traces()), (vec!["web001".to_owned()], vec![PROTECT_TAG.to_owned()]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_failure_of_an_abandoned_drain_does_not_count_for_the_next_one() {
+    let bench = workers(1, BACKLOG);
+    bench.queue().broken = vec!["drain"];
+    bench.down().await;
+    bench.ask_drain_command().await;
+    bench.reports("because `clone.drain` fails").await;
+    delete_finishing_tags(&bench);
+    sleep(MINUTE).await;
+    bench.down().await;
+    bench.reports("web001 is finishing its jobs").await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,6 +1,9 @@
 //! The user's own metrics as targets.
 
+use std::time::Duration;
+
 use dropscale::config::parse_str;
+use tokio::time::sleep;
 
 use super::{BACKLOG, configuration, workers};
 use crate::release::driver::MINUTE;
@@ -33,6 +36,20 @@ async fn anything_but_one_number_removes_nothing() {
         assert_eq!(bench.finishing(), [""; 0]);
         bench.autoscale(&mut controller, MINUTE * 4).await;
         assert_eq!(bench.finishing().len(), 2);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_wait_before_scaling_down_survives_one_unknown_reading_and_restarts_after_two() {
+    for (unknown_for, removed) in [(Duration::ZERO, 2), (MINUTE / 2, 0)] {
+        let bench = workers(2, BACKLOG);
+        let mut controller = bench.controller();
+        for (answer, time) in [("0", MINUTE * 8), ("ERR", unknown_for), ("0", MINUTE * 4)] {
+            bench.set_backlog(answer);
+            bench.autoscale(&mut controller, time).await;
+            sleep(MINUTE / 2).await;
+        }
+        assert_eq!(bench.finishing().len(), removed, "{unknown_for:?}");
     }
 }
 
