@@ -277,7 +277,6 @@ fn explain_unfinished(clone: &TaggedClone, stop: Stop, spec: &ClusterSpec) -> St
         return stop.and(&format!("{name} (droplet {id}) is still billed. {HOW_TO_FINISH}"));
     }
     match stop {
-
         failed @ Stop::Failed { .. } => failed.and(&format!(
             "{name} (droplet {id}) has left the load balancer and is still billed. {HOW_TO_FINISH}"
         )),

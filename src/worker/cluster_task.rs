@@ -152,22 +152,24 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
                 return self.new_setup;
             }
             tokio::select! {
-                            // The progress of an operation must come before its end.
-                            biased;
-                            command = self.inbox.commands.recv() => {
-                                let Some(command) = command else {
-                                    self.announce(false).await;
-                                    return None;
-                                };
-                                self.handle_command(&command);
-                            }
-                            Some(progress) = self.progress.recv() => self.handle_progress(progress),
-                            Some(result) = OptionFuture::from(self.operation.as_mut()) => self.handle_operation_end(result),
-                            Some(job) = self.jobs.join_next() => self.handle_job(job),
-                            () = sleep_until(self.next_refresh), if self.controller.is_some() => self.refresh(),
-                            Some(load) = OptionFuture::from(self.fast_path.as_mut().map(|it| it.watch.next())) => self.handle_live_load(load),
-            Some(()) = OptionFuture::from(self.details.due().map(sleep_until)) => self.fetch_detail(),
-                        }
+                // The progress of an operation must come before its end.
+                biased;
+                command = self.inbox.commands.recv() => {
+                    let Some(command) = command else {
+                        self.announce(false).await;
+                        return None;
+                    };
+                    self.handle_command(&command);
+                }
+                Some(progress) = self.progress.recv() => self.handle_progress(progress),
+                Some(result) = OptionFuture::from(self.operation.as_mut()) => self.handle_operation_end(result),
+                Some(job) = self.jobs.join_next() => self.handle_job(job),
+                () = sleep_until(self.next_refresh), if self.controller.is_some() => self.refresh(),
+                Some(load) = OptionFuture::from(self.fast_path.as_mut().map(|it| it.watch.next())) => {
+                    self.handle_live_load(load);
+                }
+                Some(()) = OptionFuture::from(self.details.due().map(sleep_until)) => self.fetch_detail(),
+            }
         }
     }
 
