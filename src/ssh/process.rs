@@ -85,9 +85,9 @@ impl Ssh {
     ) -> RemoteResult {
         let mut stop = pin!(stop);
         let started = tokio::select! {
-                   biased;
-                   () = &mut stop => Err(SshError::Interrupted),
-                   started = self.start(droplet, &command.line) => started,
+            biased;
+            () = &mut stop => Err(SshError::Interrupted),
+            started = self.start(droplet, &command.line) => started,
         };
         let mut process = match started {
             Ok(process) => process,
@@ -142,9 +142,9 @@ impl RemoteProcess {
         let _input = self.child.stdin.take();
         let end = future::join3(self.child.wait(), self.output.capture(&mut stdout), self.errors.capture(&mut stderr));
         let end = tokio::select! {
-                    biased;
-                    () = stop => Err(SshError::Interrupted),
-                    end = timeout(limit, end) => end.map_err(|_| SshError::Unfinished(limit)),
+            biased;
+            () = stop => Err(SshError::Interrupted),
+            end = timeout(limit, end) => end.map_err(|_| SshError::Unfinished(limit)),
         };
         let exit = end.and_then(|(status, ..)| {
             let code = status.ok().and_then(|status| status.code()).filter(|code| *code != SSH_FAILED);
