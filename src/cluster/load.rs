@@ -72,8 +72,12 @@ pub struct LiveLoad {
     pub measured: Vec<LiveCpu>,
     /// How many droplets are read. In a large cluster, these are not all.
     pub sampled: usize,
+    /// How many droplets were known to serve when the samples were taken.
+    pub serving: usize,
     /// Whether a droplet has started to serve, and is not measured yet.
     pub awaits_new: bool,
+    /// Whether such a droplet has not answered for a minute.
+    pub is_new_silent: bool,
     /// How many droplets cannot be read.
     pub failing: usize,
     /// The reason for one of them.

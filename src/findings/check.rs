@@ -83,7 +83,7 @@ fn check_cluster(observation: &Observation, policy: &Policy) -> Vec<FindingKind>
 }
 
 fn check_live(observation: &Observation) -> Option<FindingKind> {
-    let live = observation.live.as_ref().filter(|live| live.failing * 2 >= live.sampled)?;
+    let live = observation.live.as_ref().filter(|live| live.failing * 2 >= live.sampled || live.is_new_silent)?;
     Some(FindingKind::NoLiveSamples { error: live.error.clone()? })
 }
 

@@ -15,7 +15,7 @@ const SUSPICIOUS_FAILURES: u32 = 3;
 #[expect(missing_docs, reason = "`what` says what each variant means")]
 pub enum ReleaseFinding {
     Blocked(Blockage),
-    BaseServesRejected { base: String, version: String, command: String },
+    BaseServesRejected { base: String, version: String, command: Option<String> },
     NotServed { version: String, command: String },
     ClonesFail { version: String, command: &'static str },
     TagsLost,
@@ -53,7 +53,7 @@ pub(super) fn check_served(observation: &Observation, spec: &ClusterSpec) -> Opt
         return Some(ReleaseFinding::BaseServesRejected {
             base,
             version: observation.image_name(record.version.image),
-            command,
+            command: spec.has_load_balancer().then_some(command),
         });
     }
     observation
@@ -135,6 +135,7 @@ impl ReleaseFinding {
     pub(super) fn consequence(&self) -> &'static str {
         match self {
             Self::Blocked(_) => "Droplets may run different versions until it ends.",
+            Self::BaseServesRejected { command: None, .. } => "Its share of the jobs may fail.",
             Self::BaseServesRejected { .. } => "Its share of the requests may fail.",
             Self::NotServed { .. } => "Users get the version of the base droplet.",
             Self::ClonesFail { .. } => "The cluster cannot grow. Each of them is removed again.",
@@ -146,7 +147,8 @@ impl ReleaseFinding {
     pub(super) fn solution(&self) -> String {
         match self {
             Self::Blocked(blockage) => blockage.way_out(),
-            Self::BaseServesRejected { command, .. } => {
+            Self::BaseServesRejected { command: None, .. } => "correct it and run `dropscale deploy`".to_owned(),
+            Self::BaseServesRejected { command: Some(command), .. } => {
                 format!("correct it and run `dropscale deploy`, or replace it with `{command} --retire-base`")
             }
             Self::NotServed { command, .. } => format!("add a clone with `{command}`"),

@@ -107,7 +107,7 @@ impl FindingGroup<'_> {
                 format!("{count} operations are starting simultaneously: one of them continues, the others stop")
             }
             FindingKind::NoLiveSamples { error } => {
-                format!("the fast path cannot read most droplets over SSH ({error})")
+                format!("the fast path cannot read enough droplets over SSH ({error})")
             }
             _ => self.what_of_droplets(),
         }

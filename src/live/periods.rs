@@ -74,7 +74,8 @@ impl LoadWatch {
     pub async fn next(&mut self) -> LiveLoad {
         let batch = self.sampler.next().await;
         self.second = batch.second;
-        let mut load = LiveLoad { sampled: batch.updates.len(), ..LiveLoad::default() };
+        let serving = self.droplets.as_ref().map_or(0, BTreeMap::len);
+        let mut load = LiveLoad { serving, sampled: batch.updates.len(), ..LiveLoad::default() };
         for update in &batch.updates {
             let Some(cpu) = self.droplets.as_mut().and_then(|all| all.get_mut(&update.member.droplet.id)) else {
                 continue;
@@ -90,6 +91,7 @@ impl LoadWatch {
                 update.error.as_ref().map(ToString::to_string).or(is_silent.then(|| "no response".to_owned()))
             {
                 load.failing += 1;
+                load.is_new_silent |= is_new && is_silent;
                 load.error.get_or_insert_with(|| format!("{}: {error}", update.member.droplet.name));
             }
         }

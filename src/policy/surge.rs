@@ -32,7 +32,8 @@ impl Surge {
     pub(crate) fn find(live: &LiveLoad, serving: usize) -> Option<Self> {
         let (all, new) = (|| live.measured.iter(), || live.measured.iter().filter(|droplet| droplet.is_new));
         // Until the new droplets are busy, too, the last addition may be enough.
-        let is_repeated_too_soon = live.awaits_new || (new().next().is_some() && !is_busy(&new()));
+        let awaits_new = live.awaits_new || serving > live.serving;
+        let is_repeated_too_soon = awaits_new || (new().next().is_some() && !is_busy(&new()));
         if live.measured.len() * 2 <= live.sampled || is_repeated_too_soon || !is_busy(&all()) {
             return None;
         }
@@ -67,7 +68,7 @@ mod tests {
     fn needed(old: &[[f64; 2]], new: &[[f64; 2]], change: impl FnOnce(&mut LiveLoad)) -> Option<usize> {
         let cpu = |is_new| move |percent: &[f64; 2]| LiveCpu { percent: *percent, is_new };
         let measured: Vec<LiveCpu> = old.iter().map(cpu(false)).chain(new.iter().map(cpu(true))).collect();
-        let mut live = LiveLoad { sampled: measured.len(), measured, ..LiveLoad::default() };
+        let mut live = LiveLoad { serving: measured.len(), sampled: measured.len(), measured, ..LiveLoad::default() };
         change(&mut live);
         Surge::find(&live, live.sampled).map(|surge| surge.droplets)
     }
@@ -84,13 +85,14 @@ mod tests {
     #[test]
     fn a_runaway_droplet_or_a_minority_is_no_reason() {
         assert_eq!(needed(&[[100.0; 2], [40.0; 2], [40.0; 2]], &[], |_| {}), None);
-        assert_eq!(needed(&[[100.0; 2]], &[], |live| live.sampled = 2), None);
+        assert_eq!(needed(&[[100.0; 2]], &[], |live| (live.serving, live.sampled) = (2, 2)), None);
         assert_eq!(needed(&[], &[], |_| {}), None);
     }
 
     #[test]
     fn it_acts_again_only_if_the_new_droplets_are_busy_too() {
         assert_eq!(needed(&[[100.0; 2]; 9], &[], |live| live.awaits_new = true), None);
+        assert_eq!(needed(&[[100.0; 2]; 9], &[], |live| live.sampled = 10), None, "one has just started to serve");
         assert_eq!(needed(&[[100.0; 2]; 9], &[[60.0; 2]], |_| {}), None);
         assert_eq!(needed(&[[100.0; 2]; 9], &[[99.0; 2]], |_| {}), Some(20));
     }

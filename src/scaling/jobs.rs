@@ -53,6 +53,14 @@ impl<C: Cloud> DropletWork<'_, C> {
         Ok(())
     }
 
+    /// Returns true if a droplet may have booted since it was reported idle. Its workers then run again.
+    async fn was_restarted(&self, droplet: &Droplet) -> Result<bool, Stop> {
+        let report = droplet.draining().filter(|_| droplet.finishing().is_some() && !droplet.is_off());
+        let Some(report) = report else { return Ok(false) };
+        let actions = self.read(|| self.run.cloud.actions(droplet.id)).await?.unwrap_or_default();
+        Ok(actions.iter().any(|action| action.started_at >= report.at && action.kind != "shutdown"))
+    }
+
     /// Marks a clone as finishing instead of removing it. Returns `None` if the removal can go on now.
     pub async fn postpone_removal(&self, clone: &TaggedClone) -> Result<Option<Done>, Stop> {
         if self.run.spec.has_load_balancer() {
@@ -61,7 +69,9 @@ impl<C: Cloud> DropletWork<'_, C> {
         let Some(droplet) = self.read(|| self.run.cloud.droplet(clone.id)).await? else { return Ok(None) };
         let is_marked = droplet.finishing().is_some();
         // The undoing of an addition can be interrupted while the clone has both tags.
-        let is_postponed = self.must_drain(&droplet) || (is_marked && droplet.draining().is_none());
+        let is_postponed = self.must_drain(&droplet)
+            || (is_marked && droplet.draining().is_none())
+            || self.was_restarted(&droplet).await?;
         if !is_postponed {
             return Ok(None);
         }

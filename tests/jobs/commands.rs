@@ -130,7 +130,7 @@ fn doctor_reports_each_repair() {
 #[test]
 fn plans_describe_what_happens_to_workers() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
-    api.world.with(|world| world.add_snapshot("next", Flaw::None));
+    api.world.with(|world| world.add_built_image("next", Flaw::None));
     let plan = |drain: &str, line: &str| {
         let settings = format!("{QUICK}\ntarget.cpu = 60\n{drain}");
         fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
@@ -138,6 +138,7 @@ fn plans_describe_what_happens_to_workers() {
     };
     let release = plan("clone.drain = 'true'", "deploy next --dry-run");
     assert!(release.contains("both versions get jobs") && !release.contains("can check more"), "{release}");
+    assert!(release.contains("another version") && !release.contains("--retire-base"), "{release}");
     for line in ["down --dry-run", "doctor --rehearse --dry-run"] {
         assert!(plan("clone.drain = 'true'", line).contains("/v2/tags/<finishing>/resources"), "{line}");
         assert!(!plan("", line).contains("<finishing>"), "{line}");

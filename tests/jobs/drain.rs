@@ -121,6 +121,26 @@ async fn a_clone_that_is_powered_on_again_has_to_drain_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_report_does_not_count_after_a_restart() {
+    let bench = workers(1, BACKLOG);
+    bench.queue().job_time = Duration::ZERO;
+    bench.set_backlog("0");
+    bench.down().await;
+    bench.ask_drain_command().await;
+    bench.by_hand("web001", World::shut_down).unwrap();
+    sleep(MINUTE).await;
+    bench.by_hand("web001", World::power_on).unwrap();
+    bench.queue().idle_at.clear();
+    bench.queue().job_time = MINUTE * 30;
+    sleep(MINUTE * 2).await;
+    let mut controller = bench.controller();
+    bench.autoscale(&mut controller, MINUTE * 20).await;
+    assert_eq!(bench.finishing(), ["web001"]);
+    bench.autoscale(&mut controller, MINUTE * 20).await;
+    assert_eq!(bench.count(), 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_protected_clone_can_be_kept_although_it_was_reported_idle() {
     let bench = workers(1, BACKLOG);
     bench.queue().job_time = Duration::ZERO;

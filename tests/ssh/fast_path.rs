@@ -34,7 +34,7 @@ fn the_service_says_when_its_key_is_refused() {
     let Some(fleet) = restricted() else { return };
     fleet.refuse_key("base");
     fleet.refuse_key("web001");
-    fleet.spawn(&["auto", "--watch", "--every", "1s"]).expect("the fast path cannot read most droplets over SSH");
+    fleet.spawn(&["auto", "--watch", "--every", "1s"]).expect("the fast path cannot read enough droplets over SSH");
 }
 
 #[test]

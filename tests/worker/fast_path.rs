@@ -17,17 +17,25 @@ use super::{Stage, nonces, started};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Droplets that never answer.
-struct Silence;
+/// Lets only these droplets answer.
+struct Answering(SharedWorld, Vec<u64>);
 
-impl LiveSource for Silence {
-    fn sample(&self, _: Droplet, _: LiveSink) -> BoxFuture<'static, ()> {
-        Box::pin(std::future::pending())
+impl LiveSource for Answering {
+    fn sample(&self, droplet: Droplet, sink: LiveSink) -> BoxFuture<'static, ()> {
+        if self.1.contains(&droplet.id.0) { self.0.sample(droplet, sink) } else { Box::pin(std::future::pending()) }
     }
 }
 
+/// The droplets that can be reached over SSH.
+#[derive(Clone, Copy)]
+enum Reach {
+    All,
+    Initial,
+    None,
+}
+
 /// Four droplets with this CPU usage, and a target of 60%.
-async fn steady(cpu: u32, settings: &str, can_log_in: bool) -> Stage {
+async fn steady(cpu: u32, settings: &str, reach: Reach) -> Stage {
     let scenario = format!(
         "description = 'steady'\nhistory = '{}'\ncluster.clones = 3\nboot = {{ time = '60s', ready_after = '20s', jitter = 0.0 }}\n\
          load_balancer = {{ tag = 'web', healthy_after = '10s' }}\naccount.droplet_limit = 100\nworkload = {{ base = {}.0, noise = 0.03 }}",
@@ -42,7 +50,13 @@ async fn steady(cpu: u32, settings: &str, can_log_in: bool) -> Stage {
     );
     let config = parse_str(&text, "config.toml").unwrap().cluster().clone();
     let cluster = ClusterSetup { spec: config.spec, policy: config.policy, auto: true };
-    let live: Arc<dyn LiveSource> = if can_log_in { Arc::new(world.clone()) } else { Arc::new(Silence) };
+    let live: Arc<dyn LiveSource> = match reach {
+        Reach::All => Arc::new(world.clone()),
+        Reach::Initial => {
+            Arc::new(Answering(world.clone(), world.with(|world| world.droplets().map(|it| it.id).collect())))
+        }
+        Reach::None => Arc::new(Answering(world.clone(), Vec::new())),
+    };
     let cloud = Arc::new(SimulatedCloud::new(world.clone(), clock));
     let handle =
         start(Arc::clone(&cloud), Setup { live: Some(live), focus: None, ..Setup::new(vec![cluster], nonces()) });
@@ -75,7 +89,7 @@ async fn after_a_doubling_droplets_are_requested_within_40_seconds() {
     for offset_s in (0..120).step_by(17) {
         let mut times = Vec::new();
         for settings in ["max = 20\nfast_path = true", "max = 20"] {
-            let stage = steady(55, settings, true).await;
+            let stage = steady(55, settings, Reach::All).await;
             sleep(Duration::from_secs(offset_s)).await;
             stage.multiply_load(2.0);
             let requested = stage.time_until(5, false).await;
@@ -88,7 +102,7 @@ async fn after_a_doubling_droplets_are_requested_within_40_seconds() {
 
 #[tokio::test(start_paused = true)]
 async fn it_doubles_once_and_the_old_samples_of_the_api_do_not_undo_that() {
-    let stage = steady(55, "max = 40\nfast_path = true", true).await;
+    let stage = steady(55, "max = 40\nfast_path = true", Reach::All).await;
     stage.multiply_load(2.0);
     stage.time_until(8, false).await;
     assert!(
@@ -101,8 +115,35 @@ async fn it_doubles_once_and_the_old_samples_of_the_api_do_not_undo_that() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn without_a_cooldown_it_still_measures_the_new_droplets_first() {
+    for step_s in 3..10 {
+        let settings = format!(
+            "max = 40\nfast_path = true\nscaling_interval = '10s'\nscale_up_after = '1h'\ntiming.step_poll = '{step_s}s'"
+        );
+        let stage = steady(55, &settings, Reach::All).await;
+        stage.multiply_load(8.0);
+        stage.time_until(9, false).await;
+        let events = stage.cluster().events;
+        let last =
+            |text: &str| events.iter().filter(|it| it.text().contains(text)).map(|it| it.at.as_second()).max().unwrap();
+        let waited_s = last("started: live CPU") - last("Scale-up finished");
+        assert!((29..60).contains(&waited_s), "{waited_s}: {events:#?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn it_says_when_it_waits_for_a_new_droplet_that_does_not_answer() {
+    let stage = steady(55, "max = 5\nfast_path = true", Reach::Initial).await;
+    stage.multiply_load(2.0);
+    stage.time_until(5, true).await;
+    sleep(MINUTE * 4).await;
+    let findings = stage.cluster().findings;
+    assert!(findings.iter().any(|finding| finding.text().contains("web004: no response")), "{findings:#?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn it_doubles_again_if_the_new_droplets_are_busy_too_up_to_the_maximum() {
-    let stage = steady(55, "max = 14\nfast_path = true", true).await;
+    let stage = steady(55, "max = 14\nfast_path = true", Reach::All).await;
     stage.multiply_load(8.0);
     stage.time_until(14, true).await;
     sleep(MINUTE * 20).await;
@@ -111,7 +152,7 @@ async fn it_doubles_again_if_the_new_droplets_are_busy_too_up_to_the_maximum() {
 
 #[tokio::test(start_paused = true)]
 async fn one_runaway_droplet_is_no_reason() {
-    let stage = steady(55, "fast_path = true\nscale_up_after = '1h'", true).await;
+    let stage = steady(55, "fast_path = true\nscale_up_after = '1h'", Reach::All).await;
     let droplet = stage.droplets()[1];
     stage.world.with(|world| world.toggle_runaway(droplet));
     sleep(MINUTE * 10).await;
@@ -120,13 +161,13 @@ async fn one_runaway_droplet_is_no_reason() {
 
 #[tokio::test(start_paused = true)]
 async fn without_ssh_the_ordinary_rule_works_with_a_notice() {
-    let stage = steady(55, "max = 20\nfast_path = true", false).await;
+    let stage = steady(55, "max = 20\nfast_path = true", Reach::None).await;
     assert!(
         stage
             .cluster()
             .findings
             .iter()
-            .any(|finding| finding.text().contains("the fast path cannot read most droplets"))
+            .any(|finding| finding.text().contains("the fast path cannot read enough droplets"))
     );
     stage.multiply_load(2.0);
     assert!(stage.time_until(5, false).await > 60);
@@ -150,7 +191,7 @@ async fn a_day_of_steady_traffic_has_at_most_three_changes_with_the_forecast() {
 }
 
 async fn changes_in_a_day(cpu: u32, settings: &str) -> u64 {
-    let stage = steady(cpu, &format!("max = 20\nfast_path = true\n{settings}"), true).await;
+    let stage = steady(cpu, &format!("max = 20\nfast_path = true\n{settings}"), Reach::All).await;
     sleep(MINUTE * 24 * 60).await;
     stage.cluster().operation_counts.values().sum()
 }

@@ -145,9 +145,9 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
     }
     if let Some(base) = rollout.other_base().filter(|_| !rollout.record.retires_base) {
         let name = &base.droplet.name;
-        warnings.push(format!(
-            "the base droplet {name} goes on serving another version. With --retire-base, a clone takes its place"
-        ));
+        let advice =
+            if spec.has_load_balancer() { "With --retire-base, a clone takes its place" } else { "Update it by hand" };
+        warnings.push(format!("the base droplet {name} goes on serving another version. {advice}"));
     }
     warnings.extend(
         observation
