@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use dropscale::cloud::{Clock, SystemClock};
 use dropscale::simulator::{Scenario, SharedWorld, World, http};
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
@@ -34,6 +34,28 @@ impl ManualClock {
 impl Clock for ManualClock {
     fn now(&self) -> Timestamp {
         Timestamp::from_millisecond(self.now_ms.load(Ordering::SeqCst)).unwrap()
+    }
+}
+
+/// A clock that runs like the system's, and that a test can put forward.
+#[derive(Debug)]
+pub struct SkippingClock {
+    offset_ms: AtomicI64,
+}
+
+impl SkippingClock {
+    pub fn late_by(time: Duration) -> Arc<Self> {
+        Arc::new(Self { offset_ms: AtomicI64::new(-i64::try_from(time.as_millis()).unwrap()) })
+    }
+
+    pub fn skip(&self, time: Duration) {
+        self.offset_ms.fetch_add(i64::try_from(time.as_millis()).unwrap(), Ordering::SeqCst);
+    }
+}
+
+impl Clock for SkippingClock {
+    fn now(&self) -> Timestamp {
+        Timestamp::now() + SignedDuration::from_millis(self.offset_ms.load(Ordering::SeqCst))
     }
 }
 

@@ -5,26 +5,14 @@ use std::process::{Child, ChildStderr, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::cloud::Clock;
 use dropscale::simulator::{ApiError, ApiFault, SharedWorld};
-use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{program, quick_config, terminate};
 use crate::jobs;
-use crate::simulated_api::{Api, ManualClock, scenario};
+use crate::simulated_api::{Api, SkippingClock, scenario};
 
 const CREATION_TIME: Duration = Duration::from_secs(600);
-
-/// A clock that is late by `CREATION_TIME` until a test skips that time.
-#[derive(Debug)]
-struct SkippingClock(Arc<ManualClock>);
-
-impl Clock for SkippingClock {
-    fn now(&self) -> Timestamp {
-        Timestamp::now() - CREATION_TIME + self.0.now().as_duration()
-    }
-}
 
 /// A running command.
 struct Waiting {
@@ -51,11 +39,10 @@ impl Waiting {
     }
 }
 
-fn slow_account() -> (Api, Arc<ManualClock>) {
-    let (mut scenario, skipped) = (scenario(1, 0.25), ManualClock::starting_at(0));
+fn slow_account() -> (Api, Arc<SkippingClock>) {
+    let (mut scenario, clock) = (scenario(1, 0.25), SkippingClock::late_by(CREATION_TIME));
     scenario.boot.time = CREATION_TIME;
-    let clock = Arc::new(SkippingClock(Arc::clone(&skipped)));
-    (Api::serve(SharedWorld::new(&scenario, 1, clock).unwrap()), skipped)
+    (Api::serve(SharedWorld::new(&scenario, 1, clock.clone()).unwrap()), clock)
 }
 
 fn answer_with(api: &Api, status: u16) {
@@ -73,7 +60,7 @@ fn assert_reports_api_errors(mut waiting: Waiting, api: &Api) {
 
 #[test]
 fn doctor_names_and_finishes_a_clone_that_is_still_being_created() {
-    let ((api, skipped), home) = (slow_account(), tempfile::tempdir().unwrap());
+    let ((api, clock), home) = (slow_account(), tempfile::tempdir().unwrap());
     let config = quick_config(home.path(), "1s");
     let command = |arguments: &[&str]| program(home.path(), &api.url, &[arguments, &["--config", &config]].concat());
     let up = Waiting::start(command(&["up", "--yes"]));
@@ -83,7 +70,7 @@ fn doctor_names_and_finishes_a_clone_that_is_still_being_created() {
     let found = String::from_utf8(command(&["doctor"]).output().unwrap().stdout).unwrap();
     assert!(found.contains("web002 is being created"), "{found}");
     let doctor = Waiting::start(command(&["doctor", "--fix", "--yes"]));
-    skipped.advance(CREATION_TIME);
+    clock.skip(CREATION_TIME);
     let (code, report) = doctor.finish();
     assert_eq!((code, report["operation"]["kind"].as_str()), (0, Some("recover")), "{report}");
     assert_eq!(api.members(), ["base", "web001", "web002"]);

@@ -5,15 +5,15 @@ use std::fmt;
 use std::path::Path;
 use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
+use std::time::Duration;
 
-use dropscale::cloud::SystemClock;
 use dropscale::simulator::{ApiFault, Call, Scenario, SharedWorld, World};
 
 use super::harness::program;
 use super::settled::unsettled_droplets;
 use super::{always, cases};
-use crate::simulated_api::Api;
+use crate::simulated_api::{Api, SkippingClock};
 
 const SCENARIO: &str = "description = \"bursts\"
 history = \"30s\"
@@ -51,6 +51,8 @@ backoff_max = \"1s\"
 ";
 
 const BOUNDS: (usize, usize) = (1, 4);
+
+const LOCK_EXPIRY: Duration = Duration::from_secs(6 * 60);
 
 struct Seed(u64);
 
@@ -92,7 +94,8 @@ fn stop(mut child: Child) -> Result<(), String> {
 
 fn watch(seed: u64, seconds: i64, totals: &Totals) -> Result<(), String> {
     let scenario = Scenario::parse(SCENARIO, "bursts").unwrap();
-    let world = SharedWorld::new(&scenario, seed, Arc::new(SystemClock)).unwrap();
+    let clock = SkippingClock::late_by(Duration::ZERO);
+    let world = SharedWorld::new(&scenario, seed, clock.clone()).unwrap();
     let (time_is_up, end) = mpsc::channel();
     let checks = world.with(|world| {
         let end_ms = world.now_ms() + seconds * 1000;
@@ -128,6 +131,8 @@ fn watch(seed: u64, seconds: i64, totals: &Totals) -> Result<(), String> {
             break;
         }
         program(home.path(), &api.url).arg("auto").output().unwrap();
+        // A watcher that was stopped while it requested a droplet leaves its lock until that expires.
+        clock.skip(LOCK_EXPIRY);
     }
     let mut problems = unsettled();
     problems.extend(checks.lock().unwrap().violations());
