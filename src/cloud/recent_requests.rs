@@ -35,7 +35,7 @@ impl RecentRequests {
         requests.push_back(request);
     }
 
-    /// Returns the requests since the last call, and forgets them.
+    /// Removes and returns all requests.
     #[must_use]
     pub fn take(&self) -> Vec<SentRequest> {
         mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner)).into()

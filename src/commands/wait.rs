@@ -11,8 +11,12 @@ use crate::policy::Refusal;
 use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::ApiController;
+use crate::program::signals::Signals;
 use crate::scaling::{Change, Operation, OperationState, Outcome, has_unfinished, unfinished_clones};
 use crate::worker::{DRAIN_PATIENCE, Evaluation};
+
+const STOPPED_CREATION: &str = "exited while DigitalOcean was still creating the clone";
+const STOPPED_REMOVAL: &str = "exited before the removal was complete. `dropscale doctor --fix` continues it";
 
 impl Operator<'_> {
     /// Finishes the additions that this operation has left to DigitalOcean.
@@ -20,7 +24,7 @@ impl Operator<'_> {
         if state.left_to_cloud().next().is_none() {
             return Ok(());
         }
-        self.announce_wait(state);
+        self.announce_wait(state, "You can press Ctrl-C: autoscaling or the next command will continue");
         while exit_code(state) == Exit::Done && state.left_to_cloud().next().is_some() {
             let left: Vec<DropletId> = state.left_to_cloud().collect();
             let Some(recovery) = self.finish_created(&left).await? else {
@@ -37,8 +41,8 @@ impl Operator<'_> {
         &mut self,
         observation: &Observation,
     ) -> Result<Vec<OperationState>, Failure> {
-        let is_left = |member: &&Member| member.is_being_created(observation.at) && !member.is_finishing();
-        let mut clones: Vec<DropletId> = observation.members.iter().filter(is_left).map(|it| it.droplet.id).collect();
+        let being_created = observation.members.iter().filter(|member| member.is_being_created(observation.at));
+        let mut clones: Vec<DropletId> = being_created.map(|member| member.droplet.id).collect();
         let mut recoveries = Vec::new();
         while !clones.is_empty() && !self.signals.was_received {
             self.console.note(&format!("Waiting for DigitalOcean to create {}", plural(clones.len(), "clone")));
@@ -53,10 +57,8 @@ impl Operator<'_> {
     /// Waits until DigitalOcean has created at least one of these clones, and finishes its addition. Returns `None` if none is left.
     async fn finish_created(&mut self, clones: &[DropletId]) -> Result<Option<OperationState>, Failure> {
         loop {
-            if !self.wait().await {
-                return Err(stopped());
-            }
-            let Some(Evaluation { observation, .. }) = self.refresh().await? else { continue };
+            until_signal(&mut self.signals, sleep(self.session.spec().timing.poll), STOPPED_CREATION).await?;
+            let Some(Evaluation { observation, .. }) = self.refresh(STOPPED_CREATION).await? else { continue };
             if unfinished_clones(&observation).iter().any(|id| clones.contains(id)) {
                 return self.run(Operation::requested(Change::Recover)).await.map(Some);
             } else if !clones.iter().any(|id| observation.member(*id).is_some_and(Member::is_pending)) {
@@ -65,10 +67,9 @@ impl Operator<'_> {
         }
     }
 
-    fn announce_wait(&self, state: &OperationState) {
-        let next = "Waiting for that. After Ctrl-C, autoscaling or `dropscale doctor --fix` continues";
+    fn announce_wait(&self, state: &OperationState, advice: &str) {
         self.console.note(&safe(outcome(state), self.console.style));
-        self.console.note(&self.session.command_flags.complete(next));
+        self.console.note(&self.session.command_flags.complete(&format!("Waiting for that. {advice}")));
     }
 
     /// Waits until the next refresh is due. Returns false after a signal.
@@ -80,11 +81,8 @@ impl Operator<'_> {
     }
 
     /// Reads the cluster. Returns `None` after an error that may pass, and reports the first of each outage.
-    async fn refresh(&mut self) -> Result<Option<Evaluation>, Failure> {
-        let result = tokio::select! {
-            result = self.controller.evaluate() => result,
-            () = self.signals.receive() => return Err(stopped()),
-        };
+    async fn refresh(&mut self, stopped: &str) -> Result<Option<Evaluation>, Failure> {
+        let result = until_signal(&mut self.signals, Box::pin(self.controller.evaluate()), stopped).await?;
         let was_failing = std::mem::replace(&mut self.is_api_failing, result.is_err());
         match result {
             Ok(evaluation) => {
@@ -121,10 +119,7 @@ impl Operator<'_> {
 
     /// Returns true if a clone can be removed now.
     async fn wait_for_drains(&mut self, longest: Duration) -> Result<bool, Failure> {
-        tokio::select! {
-            is_ready = self.controller.wait_for_drains(longest) => Ok(is_ready),
-            () = self.signals.receive() => Err(stopped()),
-        }
+        until_signal(&mut self.signals, Box::pin(self.controller.wait_for_drains(longest)), STOPPED_REMOVAL).await
     }
 
     /// Runs the drain command until the clones of this operation are idle, and removes them.
@@ -132,7 +127,7 @@ impl Operator<'_> {
         let (ids, timing): (Vec<DropletId>, _) = (state.droplets().collect(), &self.session.spec().timing);
         let (first, mut has_waited) = (state.outcome.clone(), false);
         loop {
-            if let Some(evaluation) = self.refresh().await? {
+            if let Some(evaluation) = self.refresh(STOPPED_REMOVAL).await? {
                 let observation = &evaluation.observation;
                 if !ids.iter().any(|id| observation.member(*id).is_some_and(Member::is_draining)) {
                     if has_waited {
@@ -143,7 +138,7 @@ impl Operator<'_> {
                 check_drains(&evaluation, &ids)
                     .inspect_err(|_| warn_of_drain_errors(&mut self.controller, self.console))?;
                 if !std::mem::replace(&mut has_waited, true) {
-                    self.announce_wait(state);
+                    self.announce_wait(state, "After Ctrl-C, autoscaling or `dropscale doctor --fix` continues");
                 }
                 self.controller.start_drains(observation);
                 if has_unfinished(observation) || self.wait_for_drains(timing.poll).await? {
@@ -153,10 +148,7 @@ impl Operator<'_> {
                     }
                 }
             }
-            tokio::select! {
-                () = sleep(timing.poll / 3) => {}
-                () = self.signals.receive() => return Err(stopped()),
-            }
+            until_signal(&mut self.signals, sleep(timing.poll / 3), STOPPED_REMOVAL).await?;
         }
     }
 }
@@ -166,8 +158,12 @@ pub(super) fn warn_of_drain_errors(controller: &mut ApiController, console: Cons
     controller.drain_errors().for_each(|error| console.warn(&safe(error, console.style)));
 }
 
-fn stopped() -> Failure {
-    Failure::new(Exit::Failed, "exited before the operation finished. `dropscale doctor --fix` continues it")
+/// Abandons the work at a signal, and then fails with the text `stopped`.
+async fn until_signal<T>(signals: &mut Signals, work: impl Future<Output = T>, stopped: &str) -> Result<T, Failure> {
+    tokio::select! {
+        result = work => Ok(result),
+        () = signals.receive() => Err(Failure::new(Exit::Failed, stopped)),
+    }
 }
 
 /// Adds the phases and the result of a later operation that has continued this one.

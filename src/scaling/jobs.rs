@@ -153,7 +153,7 @@ async fn report_idle(cloud: &impl Cloud, spec: &ClusterSpec, asked: &Droplet) ->
         droplet.finishing() == asked.finishing() && (droplet.is_off() || !asked.is_off()) && !droplet.is_kept(spec);
     let Some(operation) = droplet.finishing().filter(|_| is_unchanged) else { return Ok(DrainAnswer::Busy) };
     if droplet.draining().is_none() {
-        // This report has already expired, because the droplet takes jobs again if it is powered on.
+        // A droplet that is off takes jobs again if it is powered on, so its report is dated as expired.
         let at = if droplet.is_off() { Timestamp::UNIX_EPOCH } else { cloud.clock().now() };
         cloud.add_tag(&OperationTag { at, ..operation }.draining(), droplet.id).await?;
     }

@@ -65,7 +65,8 @@ fn doctor_names_and_finishes_a_clone_that_is_still_being_created() {
     let command = |arguments: &[&str]| program(home.path(), &api.url, &[arguments, &["--config", &config]].concat());
     let up = Waiting::start(command(&["up", "--yes"]));
     terminate(&up.child);
-    assert_eq!(up.finish().0, 1);
+    let (code, stopped) = up.finish();
+    assert_eq!((code, stopped["error"].as_str()), (1, Some("exited while DigitalOcean was still creating the clone")));
 
     let found = String::from_utf8(command(&["doctor"]).output().unwrap().stdout).unwrap();
     assert!(found.contains("web002 is being created"), "{found}");
