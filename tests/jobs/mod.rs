@@ -20,7 +20,7 @@ use crate::release::driver::{MINUTE, cluster};
 use crate::scaling::bench::Bench;
 use crate::torture::run::workers::{Queue, Workers, use_workers};
 
-const BACKLOG: &str = "metrics.backlog = { command = 'count', per_droplet = 8 }";
+pub const BACKLOG: &str = "metrics.backlog = { command = 'count', per_droplet = 8 }";
 
 /// A configuration with these settings.
 pub fn configuration(settings: &str) -> String {
@@ -30,7 +30,7 @@ pub fn configuration(settings: &str) -> String {
 }
 
 /// Workers whose jobs take three hours, with as many jobs as the droplets need.
-fn workers(clones: u32, settings: &str) -> Bench {
+pub fn workers(clones: u32, settings: &str) -> Bench {
     let mut bench = cluster(clones, "");
     let config =
         parse_str(&configuration(&format!("max = 6\ntiming.metrics_step = '2m'\n{settings}")), "jobs").unwrap();
@@ -47,16 +47,16 @@ fn workers(clones: u32, settings: &str) -> Bench {
 }
 
 impl Bench {
-    fn queue(&self) -> MutexGuard<'_, Queue> {
+    pub fn queue(&self) -> MutexGuard<'_, Queue> {
         self.workers.as_ref().unwrap().queue.lock().unwrap()
     }
 
-    fn set_backlog(&self, text: &str) {
+    pub fn set_backlog(&self, text: &str) {
         text.clone_into(&mut self.queue().backlog);
     }
 
     /// Runs autoscaling for a while, and checks that it interrupts no job. Returns the last evaluation.
-    async fn autoscale(&self, controller: &mut Controller<SimulatedCloud>, time: Duration) -> Evaluation {
+    pub async fn autoscale(&self, controller: &mut Controller<SimulatedCloud>, time: Duration) -> Evaluation {
         let end = Instant::now() + time;
         loop {
             let evaluation = controller.evaluate().await.unwrap();
@@ -71,7 +71,7 @@ impl Bench {
     }
 
     /// The names of the clones that finish their jobs.
-    fn finishing(&self) -> Vec<String> {
+    pub fn finishing(&self) -> Vec<String> {
         let clones = self.clones().into_iter();
         clones
             .filter(|it| it.tags.iter().any(|tag| tag.starts_with("dropscale:finishing:")))

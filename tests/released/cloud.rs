@@ -11,12 +11,15 @@ use dropscale::simulator::SimulatedCloud;
 use dropscale::worker::Controller;
 use serde::Deserialize;
 
+use crate::jobs::{BACKLOG, workers};
+use crate::release::driver::MINUTE;
 use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP};
 
-const RELEASES: [(&str, &str); 3] = [
+const RELEASES: [(&str, &str); 4] = [
     ("2f7c62e", include_str!("2f7c62e/cloud.toml")),
     ("b6bcf51", include_str!("b6bcf51/cloud.toml")),
     ("7f3c787", include_str!("7f3c787/cloud.toml")),
+    ("4f3f7fc", include_str!("4f3f7fc/cloud.toml")),
 ];
 
 /// What a killed operation leaves: a clone with these tags, and tags on the base droplet.
@@ -56,6 +59,29 @@ async fn unfinished_operations_of_every_release_are_finished_or_undone() {
             if !state.tags.iter().any(|tag| tag.contains("pending")) {
                 assert_eq!(bench.names(), ["web001"], "{context}");
             }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn workers_that_a_release_has_begun_to_remove_finish_their_jobs_and_are_removed() {
+    for (release, text) in RELEASES {
+        let states: BTreeMap<String, Vec<State>> = toml::from_str(text).unwrap();
+        for state in states.get("worker").into_iter().flatten() {
+            let (bench, context) = (workers(1, BACKLOG), format!("{release}: {}", state.left_by));
+            bench.set_backlog("8");
+            bench.queue().job_time = MINUTE * 10;
+            for tag in state.tags.iter().map(|tag| dated(tag)) {
+                bench.by_hand("web001", |world, id| world.create_tag(&tag).and(world.tag_droplet(&tag, id)).unwrap());
+            }
+            for tag in &state.base_tags {
+                bench.tag_base(&dated(tag));
+            }
+            let mut controller = bench.controller();
+            bench.autoscale(&mut controller, MINUTE * 8).await;
+            assert_eq!(bench.finishing(), ["web001"], "{context}");
+            bench.autoscale(&mut controller, MINUTE * 10).await;
+            assert_eq!(bench.names(), [""; 0], "{context}");
         }
     }
 }

@@ -49,7 +49,10 @@ fn check_settings(example: &str, values: &str) -> Vec<String> {
     let mut complete = String::new();
     for line in example.lines() {
         let line = line.strip_prefix("# ").filter(|line| line.split(' ').nth(1) == Some("=")).unwrap_or(line);
-        complete.extend([line, "\n"]);
+        // It excludes the load balancer of the example.
+        if !line.starts_with("drain = [") {
+            complete.extend([line, "\n"]);
+        }
         if let Some(name) = line.strip_prefix('[') {
             table = name.trim_end_matches(']');
         } else if let Some((name, value)) = line.split_once(" = ").filter(|_| !line.starts_with('#')) {
@@ -61,7 +64,8 @@ fn check_settings(example: &str, values: &str) -> Vec<String> {
     let alone = settings.iter().map(|setting| {
         let name = setting.split('=').next().unwrap_or_default();
         let others = NAMES.into_iter().filter(|other| !other.starts_with(name));
-        others.chain([setting.as_str()]).collect::<Vec<_>>().join("\n")
+        let text = others.chain([setting.as_str()]).collect::<Vec<_>>().join("\n");
+        if name.ends_with("clone.drain ") { text.replace("'web-lb'", "false") } else { text }
     });
     [complete].into_iter().chain(alone).filter_map(|text| check_configuration(&text)).collect()
 }
