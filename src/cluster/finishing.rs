@@ -40,7 +40,8 @@ impl Droplet {
 
     /// Returns true if a person has made sure that no removal of it continues.
     pub(crate) fn is_kept(&self, spec: &ClusterSpec) -> bool {
-        self.is_protected(spec) || !self.has_tag(&spec.tag) || self.tags.iter().any(|tag| spec.is_base_tag(tag))
+        let is_ours = self.is_owned(spec) && self.has_tag(&spec.tag);
+        !is_ours || self.is_protected(spec) || self.tags.iter().any(|tag| spec.is_base_tag(tag))
     }
 }
 

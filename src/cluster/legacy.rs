@@ -4,7 +4,7 @@
 use super::{ClusterSpec, Droplet, Nonce, OperationTag, clone_number, owning_cluster};
 
 /// The start of [`leaving_tag`].
-pub(super) const LEAVING: &str = "dropscale:leaving:";
+pub(crate) const LEAVING: &str = "dropscale:leaving:";
 
 /// The tag of a clone that has lost the cluster's tag, and with it its place behind the load balancer, and is being removed.
 #[must_use]

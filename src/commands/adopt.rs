@@ -72,6 +72,9 @@ pub async fn run(args: &AdoptArgs, session: &Session, console: Console) -> Resul
                 .warn(&format!("the cluster will be {surplus} above its maximum, so dropscale will remove that many"));
         }
     }
+    for droplet in droplets.iter().filter(|droplet| droplet.finishing().is_some()) {
+        console.warn(&format!("`clone.drain` may have stopped the workers on {}. Start them again", droplet.name));
+    }
     confirm(args.yes, &format!("Adopt {}?", plural(droplets.len(), "droplet")), console)?;
     // An operation may have started while the question was open.
     let observation = observer.read().await?;

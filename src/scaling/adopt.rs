@@ -1,7 +1,10 @@
 //! Makes a droplet one of the cluster's clones, with the ownership tag that clones have.
 
 use crate::cloud::{Cloud, CloudError};
-use crate::cluster::{ClusterSpec, Droplet, DropletId, Observation, OperationTag, Role, owning_cluster};
+use crate::cluster::legacy::LEAVING;
+use crate::cluster::{
+    ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletId, Observation, OperationTag, Role, owning_cluster, parse_replaces,
+};
 
 /// Why a droplet was not adopted.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -29,8 +32,12 @@ pub fn check_adoptable(droplet: &Droplet, base: Option<DropletId>, spec: &Cluste
 /// Returns the tags of unfinished operations. They must not stay on an adopted droplet: dropscale would finish the operation, and
 /// might delete the droplet.
 pub fn operation_tags(droplet: &Droplet) -> impl Iterator<Item = &String> {
-    let is_operation =
-        |tag: &&String| OperationTag::parse_pending(tag).is_some() || OperationTag::parse_draining(tag).is_some();
+    let is_operation = |tag: &&String| {
+        OperationTag::is_unfinished(tag)
+            || parse_replaces(tag).is_some()
+            || tag.starts_with(LEAVING)
+            || *tag == DRAIN_FAILED_TAG
+    };
     droplet.tags.iter().filter(is_operation)
 }
 

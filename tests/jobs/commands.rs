@@ -175,3 +175,22 @@ fn status_names_what_is_missing_and_history_lists_a_quick_removal_once() {
     let history = String::from_utf8(history).unwrap();
     assert_eq!(history.matches("  down ").count(), 1, "{history}");
 }
+
+#[test]
+fn a_worker_that_was_kept_from_a_removal_stays_after_it_is_adopted() {
+    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+    let settings = format!("{QUICK}\nmin = 2\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'test -e ~/idle']");
+    fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+    let (id, now, ownership) = (api.id("web001"), Timestamp::now().as_second(), "dropscale:clone:web:web");
+    let (finishing, replaces) = (format!("dropscale:finishing:{now}:01"), format!("dropscale-replaces:7:{now}"));
+    for tag in [&finishing, &replaces, "dropscale-drain-failed", "dropscale:leaving:web"] {
+        api.tag("web001", tag);
+    }
+    api.world.with(|world| world.untag_droplet(ownership, id).unwrap());
+    let adoption = program(home.path(), &api, &["adopt", "web001", "--yes"]).output().unwrap();
+    fs::write(home.path().join("idle"), "").unwrap();
+    run(home.path(), &api, "auto");
+    assert_eq!(api.droplets(), ["base", "web001"]);
+    assert_eq!(api.tags("web001", "dropscale"), [ownership]);
+    assert!(String::from_utf8(adoption.stderr).unwrap().contains("may have stopped the workers on web001"));
+}
