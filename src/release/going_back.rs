@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{NextStep, Rollout, StepAction};
 use crate::cluster::{DropletId, MassFailure, Member, ReleaseKind, Role};
+use crate::policy::Refusal;
 
 /// The CPU usage in percent up to which droplets may take over the requests of others.
 const BEARABLE_CPU: f64 = 80.0;
@@ -31,6 +32,13 @@ impl Rollout<'_> {
         }
         let has_room = Rollout::running(&without, self.spec, self.policy)?.room(false).is_ok();
         (has_room && (!clone.serves() || self.observation.can_spare(id, self.policy.min))).then_some(id)
+    }
+
+    /// Returns the limit because of which a bad worker has to leave first. It keeps its place until its last job has ended, so its removal
+    /// is a step of its own.
+    pub fn must_drain_for_room(&self) -> Option<Refusal> {
+        let limit = self.room(false).err().filter(|_| !self.spec.has_load_balancer())?;
+        self.clone_to_make_room().map(|_| limit)
     }
 
     /// The step that adds successors for these droplets, while `needless` ones leave.

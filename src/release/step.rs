@@ -192,6 +192,10 @@ impl Rollout<'_> {
             // With few requests left, it goes on more slowly.
             replaced.truncate(((left as usize).saturating_sub(RESERVED_REQUESTS) / REQUESTS_PER_CLONE).max(1));
         }
+        if let Some(limit) = self.must_drain_for_room() {
+            let is_room_coming = observation.finishing().next().is_some();
+            return if is_room_coming { Err(limit) } else { Ok(NextStep::Do(StepAction::Remove(replaced))) };
+        }
         if !replaced.is_empty() {
             return Ok(self.addition(replaced, &[]));
         }

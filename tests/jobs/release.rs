@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use dropscale::scaling::{Change, PlanOptions};
 use dropscale::worker::ReleaseError;
 use tokio::time::sleep;
 
@@ -49,4 +50,41 @@ async fn a_failing_drain_blocks_a_release_until_it_works_again() {
 #[tokio::test(start_paused = true)]
 async fn the_base_droplet_cannot_be_retired() {
     workers(1, BACKLOG).refuses("built --retire-base", "the cluster has none").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn undo_at_the_maximum_makes_room_for_one_worker_at_a_time() {
+    let mut bench = workers(4, BACKLOG);
+    bench.queue().job_time = MINUTE * 20;
+    bench.deploy("a").await.succeeds();
+    bench.configure().max = 5;
+    let undo = Change::Deploy(bench.request("--undo").await);
+    let plan = undo.plan(&bench.look().await, &bench.spec, &bench.policy, PlanOptions::default()).unwrap();
+    let watch = async {
+        while bench.finishing().len() <= 1 && bench.count() <= 5 {
+            sleep(MINUTE / 6).await;
+        }
+    };
+    let story = tokio::select! {
+        story = bench.deploy("--undo") => story.succeeds(),
+        () = watch => panic!("{:?} are finishing", bench.finishing()),
+    };
+    assert!(!story.said.contains("API") && !story.said.contains("DigitalOcean"), "{}", story.said);
+    assert_eq!((bench.versions(), bench.queue().killed.len()), (vec![OLD.to_owned(); 3], 0));
+    assert!(plan.warnings.iter().any(|warning| warning.contains("gets no successor")), "{plan:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn autoscaling_continues_an_undo_at_the_maximum_and_keeps_the_workers_that_it_needs() {
+    let mut bench = workers(4, BACKLOG);
+    bench.queue().job_time = MINUTE * 20;
+    bench.deploy("a").await.succeeds();
+    bench.configure().max = 5;
+    bench.start("--undo").await;
+    let mut controller = bench.controller();
+    for _ in 0..150 {
+        bench.autoscale(&mut controller, MINUTE).await;
+        assert!(bench.finishing().len() <= 1, "{:?}", bench.finishing());
+    }
+    assert_eq!(bench.versions(), [OLD; 4]);
 }

@@ -143,6 +143,9 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
         let names = short_list(&staying, |member| member.droplet.name.clone());
         warnings.push(format!("{names} will not be replaced: protected, off, detached, or not created by dropscale"));
     }
+    if let Some(limit) = rollout.must_drain_for_room().filter(|_| observation.finishing().next().is_none()) {
+        warnings.push(format!("{limit}, so the first clone leaves to make room, and gets no successor"));
+    }
     if let Some(base) = rollout.other_base().filter(|_| !rollout.record.retires_base) {
         let name = &base.droplet.name;
         let advice =
