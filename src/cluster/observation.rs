@@ -8,9 +8,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{
-    Backoff, ClusterSpec, Cost, Droplet, DropletId, Firewall, Health, Image, LoadBalancer, LoadSample, Lock, LostTags,
-    Marker, MassFailure, Member, Metric, Pause, Presence, Price, Problem, Reading, Release, ReleaseRecord, Role,
-    Series, Size, TemporaryLimits, Timing, Trial, elapsed,
+    Backoff, ClusterSpec, Cost, Droplet, DropletId, FailureClass, Firewall, Health, Image, LoadBalancer, LoadSample,
+    Lock, LostTags, Marker, MassFailure, Member, Metric, Pause, Presence, Price, Problem, Reading, Release,
+    ReleaseRecord, Role, Series, Size, TemporaryLimits, Timing, Trial, elapsed,
 };
 
 /// How many droplets DigitalOcean creates for an account at the same time.
@@ -237,6 +237,13 @@ impl Observation {
     #[must_use]
     pub fn mass_failure(&self) -> Option<MassFailure> {
         MassFailure::find(self.members.iter())
+    }
+
+    /// Returns true if most workers fail `clone.check`, and the last new clone has failed it, too. More clones would not pass it either, so
+    /// the failing ones count as present. The backoff tells every machine about that clone.
+    pub(crate) fn is_check_suspect(&self) -> bool {
+        let has_failed = self.backoffs.last().is_some_and(|backoff| backoff.class == FailureClass::Health);
+        self.load_balancer.is_none() && has_failed && self.mass_failure().is_some()
     }
 
     /// Like [`Self::mass_failure`], now or as soon as this droplet is gone.

@@ -69,7 +69,10 @@ impl<C: Cloud> Observer<C> {
 
     /// Adds the metrics whose last reading has succeeded. The others are unknown at once, whatever was known before.
     pub(super) fn fill_in_own_metrics(&self, observation: &mut Observation) {
-        let serving = observation.serving().count() as f64;
+        // The length of a queue is known even if no worker passes its check.
+        let suspects =
+            observation.mass_failure().filter(|all| all.failing == all.checked && observation.is_check_suspect());
+        let serving = suspects.map_or_else(|| observation.serving().count(), |all| all.checked) as f64;
         for OwnReader { metric, last, gap_until, .. } in &self.own {
             let Some((at, result)) = last else { continue };
             let error = result.as_ref().map_or_else(|error| Some(error.to_string()), |it| it.warning.clone());

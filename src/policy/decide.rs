@@ -165,7 +165,7 @@ fn recommend_by_targets(
         (current.saturating_sub(surplus), Reason::AboveMaximum { max: policy.max })
     } else if current < policy.min {
         (tracked.desired.max(policy.min), Reason::BelowMinimum { min: policy.min })
-    } else if observation.serving().next().is_none() {
+    } else if observation.serving().next().is_none() && !(observation.is_check_suspect() && tracked.desired > current) {
         (current, Reason::NoneServing)
     } else if tracked.desired <= current && !tracked.unknown.is_empty() {
         (current, explain_missing_data(tracked.unknown.clone(), observation, spec, policy))
@@ -237,7 +237,8 @@ fn removable_count(observation: &Observation) -> usize {
 /// counts once.
 fn available_count(observation: &Observation) -> usize {
     let is_unknown = |m: &Member| m.droplet.status == DropletStatus::Unknown && !m.is_draining();
-    let counts = |m: &&Member| m.serves() || m.is_pending() || is_unknown(m);
+    let is_present = if observation.is_check_suspect() { Member::is_in_rotation } else { Member::serves };
+    let counts = |m: &&Member| is_present(m) || m.is_pending() || is_unknown(m);
     observation.members.iter().filter(counts).filter(|member| !observation.is_extra(member)).count()
 }
 

@@ -31,7 +31,8 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
     let longest = spec.timing.backoff_max;
     let current = observation.backoffs.iter().rfind(|backoff| !backoff.ends_too_late(observation.at, longest));
     // An ended backoff is kept for a while, because it counts the failures in a row.
-    let is_expired = |b: &&Backoff| current != Some(*b) || elapsed(b.until, observation.at) > longest;
+    let is_needed = |b: &Backoff| elapsed(b.until, observation.at) <= longest || observation.is_check_suspect();
+    let is_expired = |b: &&Backoff| current != Some(*b) || !is_needed(b);
     let backoffs = observation.backoffs.iter().filter(is_expired).map(|backoff| backoff.tag(prefix));
     let pauses = observation.pauses.iter().filter(|pause| pause.until <= observation.at).map(|pause| pause.tag(prefix));
     let current = observation.temporary_limits();

@@ -53,3 +53,36 @@ async fn a_check_that_cannot_run_stops_a_release_but_not_scaling_up() {
     assert_eq!((bench.count(), bench.creates()), (4, 1));
     bench.deploy("a").await.fails();
 }
+
+#[tokio::test(start_paused = true)]
+async fn after_a_new_clone_has_failed_like_the_others_only_a_known_metric_adds_more() {
+    for (backlog, is_single_run) in [("0", false), ("ERR", false), ("0", true)] {
+        let bench = workers(1, BACKLOG);
+        bench.queue().broken = vec!["check"];
+        bench.set_backlog(backlog);
+        let mut controller = bench.controller();
+        for _ in 0..90 {
+            if is_single_run {
+                controller = bench.controller();
+            }
+            bench.autoscale(&mut controller, MINUTE).await;
+        }
+        assert_eq!((bench.count(), bench.creates()), (3, 1), "{backlog}");
+        bench.reports("Once a new clone has failed too, only a metric adds more").await;
+        bench.set_backlog("40");
+        bench.autoscale(&mut controller, MINUTE * 60).await;
+        assert_eq!((bench.count(), bench.creates()), (5, 3), "{backlog}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn failing_workers_are_made_up_for_again_once_the_check_has_passed() {
+    let bench = workers(1, BACKLOG);
+    let mut controller = bench.controller();
+    bench.set_backlog("ERR");
+    for (broken, creates) in [(vec!["check"], 1), (vec![], 1), (vec!["check"], 2)] {
+        bench.queue().broken = broken;
+        bench.autoscale(&mut controller, MINUTE * 60).await;
+        assert_eq!(bench.creates(), creates);
+    }
+}

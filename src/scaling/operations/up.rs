@@ -301,7 +301,10 @@ impl<C: Cloud> DropletWork<'_, C> {
             Err(Stop::Failed { class: FailureClass::Health, text }) if self.is_mass_failure().await => {
                 self.finish_addition(clone).await;
                 let why = "most droplets are failing and the health check itself may be wrong";
-                Ok(Done::new(&clone.name, KEPT).and(Some(format!("{text}, but {why}"))))
+                let kept = Done::new(&clone.name, KEPT).and(Some(format!("{text}, but {why}")));
+                // Overload does not explain that for workers. The backoff of this failure stops further additions.
+                let is_failure = !self.run.spec.has_load_balancer() && !self.run.is_release();
+                if is_failure { Err(Stop::failed(FailureClass::Health, kept.text())) } else { Ok(kept) }
             }
             // While the API fails, the state of the droplet is unknown and it cannot be removed.
             Err(stop @ Stop::Failed { class: FailureClass::Api, .. }) => Err(stop.and(HOW_TO_FINISH)),
