@@ -77,7 +77,7 @@ fn describe(result: &AutoResult, console: Console) -> String {
     match result {
         AutoResult::NoChange => String::new(),
         AutoResult::Operation(operation) => scale::result(operation, console.style),
-        AutoResult::Planned(requests, _) => text::requests(requests, console.style),
+        AutoResult::Planned(plan) => text::plan(plan, console.style) + &text::requests(&plan.requests, console.style),
         AutoResult::Refused(refusal) => format!("refused: {refusal}\n"),
     }
 }

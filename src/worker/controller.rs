@@ -5,19 +5,21 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::drains::Drains;
+use super::drains::{Drains, clones_to_drain};
 use super::operation::OperationRunner;
 use super::presence::announce;
 use super::upgrade::{Upgrade, adopt_former_clones};
-use crate::cloud::{Cloud, CloudError};
-use crate::cluster::{ClusterSpec, LiveLoad, Metric, Observation, Series, parse_releasing};
+use crate::cloud::{ApiRequest, Cloud, CloudError};
+use crate::cluster::{
+    ClusterSpec, LiveLoad, Member, Metric, Observation, OperationTag, Series, parse_releasing, short_list,
+};
 use crate::findings::{Finding, findings, other_limits};
 use crate::journal::{Journal, JournalWriter};
 use crate::observe::{MetricSelection, Observer, Samples};
-use crate::policy::{Decision, ForecastMode, Policy, ScalingAction, ScalingMode, decide};
+use crate::policy::{Decision, ForecastMode, Policy, Refusal, ScalingAction, ScalingMode, decide};
 use crate::scaling::{
-    Change, Nonces, Operation, OperationState, Reporter, Selection, delete_tags, expired_tags, has_recent_unused_tags,
-    has_unfinished, unused_tags,
+    Change, Nonces, Operation, OperationState, Plan, PlanOptions, Reporter, Selection, delete_tags, expired_tags,
+    has_recent_unused_tags, has_unfinished, unused_tags,
 };
 
 /// How often the whole account is searched for unused tags.
@@ -69,6 +71,34 @@ impl Evaluation {
             change => self.release_step(spec).or(change),
         }?;
         Some(Operation { change, decision: Some(Arc::clone(&self.decision)) })
+    }
+
+    /// Plans what [`Controller::act`] would do if every finishing clone turned out to be idle.
+    pub(crate) fn plan_due_operation(&self, spec: &ClusterSpec) -> Option<Result<Plan, Refusal>> {
+        if self.policy.mode == ScalingMode::Advise {
+            return None;
+        }
+        let plan = |change: Change, seen| change.plan(seen, spec, &self.policy, PlanOptions::default());
+        let draining = clones_to_drain(&self.observation, spec);
+        let mut planned = if let Some(operation) = self.due_operation(spec) {
+            plan(operation.change, &self.observation)
+        } else {
+            let (mut drained, mut reports) = (Observation::clone(&self.observation), Vec::new());
+            for Member { droplet, .. } in drained.members.iter_mut().filter(|member| draining.contains(&&**member)) {
+                droplet.tags.push(OperationTag { at: drained.at, ..droplet.finishing()? }.draining());
+                reports.extend(ApiRequest::add_tag("<draining>", droplet.id));
+            }
+            if self.is_delayed(spec) || !has_unfinished(&drained) {
+                return None;
+            }
+            plan(Change::Recover, &drained).map(|plan| Plan { requests: [reports, plan.requests].concat(), ..plan })
+        };
+        let running: Vec<&Member> = draining.into_iter().filter(|clone| !clone.is_off()).collect();
+        if let Some(plan) = planned.as_mut().ok().filter(|_| !running.is_empty()) {
+            let names = short_list(&running, |clone| clone.droplet.name.clone());
+            plan.warnings.push(format!("{names} must be idle to be removed. A dry run does not run `clone.drain`"));
+        }
+        Some(planned)
     }
 }
 

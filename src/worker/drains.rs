@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Controller;
 use crate::cloud::Cloud;
-use crate::cluster::{Droplet, DropletId, Member, Observation};
+use crate::cluster::{ClusterSpec, Droplet, DropletId, Member, Observation};
 use crate::scaling::{DrainAnswer, ask_if_idle, has_unfinished};
 
 /// The commands that are running. Dropping this kills them, and the next controller starts them again.
@@ -44,14 +44,17 @@ impl Drains {
     }
 }
 
+/// Returns the finishing clones that are removed as soon as they are idle.
+pub(super) fn clones_to_drain<'a>(observation: &'a Observation, spec: &ClusterSpec) -> Vec<&'a Member> {
+    let can_ask = |member: &&Member| !member.droplet.is_kept(spec) && (member.is_off() || !spec.clone.drain.is_empty());
+    let is_allowed = observation.require_known_tags().is_ok();
+    observation.finishing().filter(|_| is_allowed).filter(can_ask).collect()
+}
+
 impl<C: Cloud> Controller<C> {
     /// Starts the command for each finishing clone, unless it still runs for that one.
     pub(crate) fn start_drains(&mut self, observation: &Observation) {
-        let can_ask = |member: &&Member| {
-            !member.droplet.is_kept(&self.spec) && (member.is_off() || !self.spec.clone.drain.is_empty())
-        };
-        let is_allowed = observation.require_known_tags().is_ok();
-        let clones: Vec<&Member> = observation.finishing().filter(|_| is_allowed).filter(can_ask).collect();
+        let clones = clones_to_drain(observation, &self.spec);
         self.drains.record_finished(&self.spec.name);
         let Drains { tasks, running, errors } = &mut self.drains;
         errors.retain(|id, _| clones.iter().any(|clone| clone.droplet.id == *id));

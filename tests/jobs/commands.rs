@@ -194,3 +194,51 @@ fn a_worker_that_was_kept_from_a_removal_stays_after_it_is_adopted() {
     assert_eq!(api.tags("web001", "dropscale"), [ownership]);
     assert!(String::from_utf8(adoption.stderr).unwrap().contains("may have stopped the workers on web001"));
 }
+
+#[test]
+fn a_dry_run_of_auto_shows_the_removal_of_a_finishing_worker_without_draining_it() {
+    let idle = OperationTag { at: Timestamp::now(), nonce: Nonce::new(1) }.draining();
+    for tags in [vec![idle.replace("draining", "finishing")], vec![idle.replace("draining", "finishing"), idle]] {
+        let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+        let configure = |mode: &str| {
+            let settings = format!("{QUICK}\n{mode}\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'touch ~/drained']");
+            fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+        };
+        for tag in &tags {
+            api.tag("web001", tag);
+        }
+        let deletion = format!("DELETE /v2/droplets/{}", api.id("web001"));
+        let text = || {
+            let output = program(home.path(), &api, &["auto", "--dry-run", "-o", "text"]).output().unwrap();
+            String::from_utf8(output.stdout).unwrap()
+        };
+        configure("mode = 'advise'");
+        assert!(!text().contains("DELETE"), "{}", text());
+        configure("");
+        assert!(text().contains(&deletion), "{}", text());
+        assert_eq!(text().contains("A dry run does not run `clone.drain`"), tags.len() == 1, "{}", text());
+        let (code, document) = run(home.path(), &api, "auto --dry-run");
+        assert_eq!((code, document["recovery"]["plan"]["name"].as_str()), (0, Some("web001")), "{document}");
+        assert!(api.is_unchanged() && !home.path().join("drained").exists());
+        run(home.path(), &api, "auto");
+        assert!(api.requests().contains(&deletion));
+    }
+}
+
+#[test]
+fn a_dry_run_of_auto_shows_the_next_step_of_a_release() {
+    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+    let settings = format!("{QUICK}\nmin = 2\ntarget.cpu = 60\nclone.drain = 'true'");
+    fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+    api.world.with(|world| world.add_snapshot("next", Flaw::None));
+    let image = |name| api.world.with(|world| world.images().iter().find(|image| image.name == name).unwrap().id);
+    let (old, new) = (image("snap"), image("next"));
+    api.tag("base", &format!("dropscale-release:web:1:accepted:{new}:s-1vcpu-2gb:{old}:s-1vcpu-2gb"));
+    api.tag("base", &format!("dropscale:deploying:web:1:{}", Timestamp::now().as_second()));
+    let (_, document) = run(home.path(), &api, "auto --dry-run");
+    let plan = &document["recovery"]["plan"];
+    assert_eq!((plan["name"].as_str(), plan["image"].as_str()), (Some("web002"), Some("next")), "{document}");
+    assert!(api.is_unchanged());
+    assert_eq!(run(home.path(), &api, "auto").1["recovery"]["success"], true);
+    assert_eq!(api.droplets(), ["base", "web001", "web002"]);
+}

@@ -176,16 +176,24 @@ fn describe_removal(clone: &Member, spec: &ClusterSpec) -> &'static str {
 /// The requests that remove a clone, which may not exist yet.
 pub fn removal_requests<'a>(id: impl Display + Serialize + Copy, intake: impl Into<Intake<'a>>) -> Vec<ApiRequest> {
     let intake = intake.into();
-    let finishing = matches!(intake, Intake::Jobs { has_drain: true }).then_some("<finishing>");
-    let tags = || finishing.into_iter().chain(["<draining>"]);
-    let mut requests: Vec<ApiRequest> = tags().flat_map(|tag| ApiRequest::add_tag(tag, id)).collect();
+    let marks = removal_tags(intake).flat_map(|tag| ApiRequest::add_tag(tag, id));
+    marks.chain(marked_removal_requests(id, intake)).collect()
+}
+
+fn removal_tags(intake: Intake<'_>) -> impl DoubleEndedIterator<Item = &'static str> {
+    matches!(intake, Intake::Jobs { has_drain: true }).then_some("<finishing>").into_iter().chain(["<draining>"])
+}
+
+/// The requests that remove a clone which has the tags for that.
+pub fn marked_removal_requests(id: impl Display + Serialize + Copy, intake: Intake<'_>) -> Vec<ApiRequest> {
+    let mut requests = Vec::new();
     match intake {
         Intake::ById(balancer) => requests.push(ApiRequest::detach(&balancer.id, &[id])),
         Intake::ByTag(_, tag) => requests.push(ApiRequest::untag_droplet(tag, id)),
         Intake::Jobs { .. } => {}
     }
     requests.extend([ApiRequest::shut_down(id), ApiRequest::delete_droplet(id)]);
-    requests.extend(tags().rev().map(ApiRequest::delete_tag));
+    requests.extend(removal_tags(intake).rev().map(ApiRequest::delete_tag));
     requests
 }
 

@@ -6,6 +6,7 @@
 
 use futures::future;
 
+use super::down::marked_removal_requests;
 use super::replace::is_broken;
 use crate::cloud::Cloud;
 use crate::cluster::{
@@ -60,15 +61,17 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     }
     context.check_unlocked()?;
     // Without the load balancer it is unknown which clones are serving.
-    observation.require_intake(spec)?;
+    let intake = observation.require_intake(spec)?;
+    let leaving = observation.unfinished().filter(|clone| clone.is_draining() && !clone.droplet.is_protected(spec));
+    let removals = leaving.flat_map(|clone| marked_removal_requests(clone.droplet.id, intake));
     let names: Vec<&str> = clones.iter().map(|clone| clone.name.as_str()).collect();
     Ok(Plan {
         change: Change::Recover,
         text: format!("Finish or undo the operations on {}.", names.join(", ")),
         count_after: observation.count(),
         warnings: Vec::new(),
-        // What is necessary is only known step by step.
-        requests: with_lock([]),
+        // What an addition needs is only known step by step.
+        requests: with_lock(removals),
         droplets: PlannedDroplets::Existing { clones },
         limit: None,
     })

@@ -56,10 +56,11 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let text = NextStep::Do(action.clone()).describe(observation, spec);
     let mut plan = context.plan_one(Change::Replace, base, text, Vec::new());
     match (action, Rollout::running(observation, spec, policy)) {
-        (StepAction::Add { version, replaced, .. }, Some(rollout)) => {
+        (StepAction::Add { version, replaced, leaving }, Some(rollout)) => {
             let new = successors(&replaced, &rollout, |_| OperationTag::placeholder(observation.at))?;
-
-            plan.requests = with_lock(new.iter().flat_map(|(new, _)| addition_requests(new, intake, spec)));
+            let removals = leaving.iter().flat_map(|id| removal_requests(*id, intake));
+            let additions = new.iter().flat_map(|(new, _)| addition_requests(new, intake, spec));
+            plan.requests = with_lock(removals.chain(additions));
             plan.droplets = PlannedDroplets::New {
                 region: new[0].0.region.clone(),
                 names: new.into_iter().map(|(new, _)| new.name).collect(),
