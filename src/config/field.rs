@@ -208,10 +208,16 @@ pub fn list<T: PartialEq + 'static>(
     })
 }
 
-/// A program, or a list of a program and its arguments.
+/// A program, or a list of a program and its arguments. Those are never shown, since they may contain a secret.
 pub fn program(name: &'static str) -> Field<Vec<String>> {
     Field::new(name, "a program, or a list of a program and its arguments", |value| {
-        parse_program(value).ok_or_else(String::new)
+        let words = parse_program(value);
+        match words.as_deref() {
+            Some([program, _, ..]) => *value = format!("{program} (arguments hidden)").into(),
+            None if value.as_array().is_some_and(|words| !words.is_empty()) => *value = "(hidden)".into(),
+            _ => {}
+        }
+        words.ok_or_else(String::new)
     })
 }
 

@@ -49,6 +49,9 @@ pub fn read_metrics(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) ->
 
 /// Parses each metric, and replaces the tables by the names: the arguments of a command may contain a secret.
 fn parse_metrics(value: &mut Value) -> Result<Vec<Result<ConfiguredMetric, String>>, String> {
+    if value.is_array() {
+        *value = "(hidden)".into();
+    }
     let tables = value.as_table().ok_or(". Write [clusters.NAME.metrics.backlog]")?;
     if tables.len() > MAX_METRICS {
         return Err(format!(". A cluster can have {MAX_METRICS}"));

@@ -242,3 +242,26 @@ fn a_dry_run_of_auto_shows_the_next_step_of_a_release() {
     assert_eq!(run(home.path(), &api, "auto").1["recovery"]["success"], true);
     assert_eq!(api.droplets(), ["base", "web001", "web002"]);
 }
+
+#[test]
+fn the_arguments_of_programs_are_never_printed() {
+    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+    let command = "['true', '--password', 'hunter2']";
+    let valid = format!(
+        "clone.drain = {command}\nclone.check = {command}\nmetrics.backlog = {{ command = {command}, per_droplet = 1 }}\n\
+         [[notify]]\ncommand = {command}"
+    );
+    for (text, expected) in [
+        (configuration(&valid), "true (arguments hidden)"),
+        (configuration(&valid).replace("false", "'lb'"), "clone.drain needs"),
+        (configuration("clone.check = ['true', 'hunter2', 6379]"), "clone.check must be a program"),
+        (configuration(&format!("metrics = [{{ command = {command} }}]")), "metrics must be a table"),
+    ] {
+        fs::write(home.path().join("config.toml"), text).unwrap();
+        for format in ["text", "json"] {
+            let output = program(home.path(), &api, &["info", "-vv", "-o", format]).output().unwrap();
+            let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+            assert!(printed.contains(expected) && !printed.contains("hunter2"), "{printed}");
+        }
+    }
+}
