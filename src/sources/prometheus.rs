@@ -115,13 +115,25 @@ fn parse_instant(document: &Value) -> Result<SourceValue, SourceError> {
         }
         (kind, _) => return Err(SourceError::NotANumber(quote(kind.unwrap_or("no result")))),
     };
-    let warning = document["warnings"][0].as_str().map(|warning| format!("Prometheus warns: {}", quote(warning)));
-    Ok(SourceValue { value: parse_value(pair[1].as_str().unwrap_or_default())?, warning })
+    Ok(SourceValue { value: parse_value(pair[1].as_str().unwrap_or_default())?, warning: find_warning(document) })
+}
+
+/// Returns why a result may be too low.
+fn find_warning(document: &Value) -> Option<String> {
+    // VictoriaMetrics sets this if a storage node has not answered.
+    if document["isPartial"] == true {
+        return Some("the server has only a part of the data (isPartial)".to_owned());
+    }
+    // Thanos and some versions of Prometheus list their notes among the warnings.
+    let mut warnings = document["warnings"].as_array()?.iter().map(|warning| warning.as_str().unwrap_or_default());
+    warnings
+        .find(|warning| !warning.starts_with("PromQL info:"))
+        .map(|warning| format!("Prometheus warns: {}", quote(warning)))
 }
 
 /// Returns the valid samples of exactly one series that is known to be complete.
 fn parse_range(document: &Value) -> Vec<Sample> {
-    let all = document["data"]["result"].as_array().filter(|_| document["warnings"][0].is_null());
+    let all = document["data"]["result"].as_array().filter(|_| find_warning(document).is_none());
     let Some([series]) = all.map(Vec::as_slice) else { return Vec::new() };
     let sample = |pair: &Value| {
         let since_epoch = Duration::try_from_secs_f64(pair[0].as_f64()?).ok()?;

@@ -1,6 +1,8 @@
 //! The real program on a cluster without a load balancer.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -8,7 +10,7 @@ use std::time::Duration;
 use dropscale::cluster::{Nonce, OperationTag};
 use dropscale::simulator::Flaw;
 use jiff::Timestamp;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::configuration;
 use crate::simulated_api::{Api, scenario};
@@ -263,5 +265,41 @@ fn the_arguments_of_programs_are_never_printed() {
             let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
             assert!(printed.contains(expected) && !printed.contains("hunter2"), "{printed}");
         }
+    }
+}
+
+/// Answers every query like a server whose queue has been empty for long, with these additional fields. Returns the port.
+fn serve_empty_queue(fields: &'static str) -> u16 {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
+            let now = Timestamp::now().as_second();
+            let past: Vec<Value> = (now - 60..now).map(|at| json!([at, "0"])).collect();
+            let data = json!({ "resultType": "vector", "result": [{ "value": [now, "0"], "values": past }] });
+            let _ = write!(stream, "HTTP/1.0 200 OK\r\n\r\n{{\"status\":\"success\",{fields},\"data\":{data}}}");
+        }
+    });
+    port
+}
+
+#[test]
+fn a_partial_answer_prevents_scaling_down_and_a_note_does_not() {
+    for (fields, action) in [
+        (r#""isPartial":true"#, "hold"),
+        (r#""isPartial":false"#, "down"),
+        (r#""warnings":["PromQL info: metric might not be a counter"]"#, "down"),
+        (r#""infos":["PromQL info: metric might not be a counter"]"#, "down"),
+        (r#""warnings":["PromQL info: metric might not be a counter","a store is down"]"#, "hold"),
+    ] {
+        let (api, home, port) = (Api::new(3, 0.1), tempfile::tempdir().unwrap(), serve_empty_queue(fields));
+        let settings = format!(
+            "{QUICK}\nscale_down_after = '10s'\nclone.drain = 'true'\n\
+             metrics.backlog = {{ prometheus = 'http://127.0.0.1:{port}', query = 'sum(jobs)', per_droplet = 4 }}"
+        );
+        fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+        let decision = &run(home.path(), &api, "status").1["decision"];
+        assert_eq!(decision["action"], action, "{fields}: {decision}");
     }
 }
