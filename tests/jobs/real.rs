@@ -131,7 +131,7 @@ impl Site {
     }
 
     fn decisions(&self) -> String {
-        fs::read_to_string(self.home.path().join("decisions")).unwrap()
+        fs::read_to_string(self.home.path().join("decisions")).unwrap_or_default()
     }
 
     /// Starts a worker for each running droplet, and kills those of the others.
@@ -170,12 +170,49 @@ impl Site {
     }
 }
 
+fn has_servers() -> bool {
+    let has_all =
+        ["redis-server", "prometheus"].iter().all(|name| Command::new(name).arg("--version").output().is_ok());
+    if !has_all {
+        assert!(std::env::var_os("DROPSCALE_TEST_QUEUE").is_none(), "redis-server or prometheus is missing");
+        eprintln!("skipped without redis-server and prometheus");
+    }
+    has_all
+}
+
+#[test]
+fn the_query_of_the_manual_is_unknown_while_one_exporter_is_down() {
+    if !has_servers() {
+        return;
+    }
+    let mut site = Site::new();
+    let path = |name| site.home.path().join(name);
+    // The second exporter fails as soon as its way to Redis is gone.
+    let link = path("link.sock");
+    std::os::unix::fs::symlink(path("redis.sock"), &link).unwrap();
+    let targets = format!("targets: ['127.0.0.1:{}', ", export(link.clone()));
+    let query = include_str!("../../docs/own-metrics.md").lines().find(|line| line.starts_with("sum(jobs")).unwrap();
+    for (file, old, new) in [("prometheus.yml", "targets: [", &*targets), ("config.toml", "sum(jobs)", query)] {
+        fs::write(path(file), fs::read_to_string(path(file)).unwrap().replace(old, new)).unwrap();
+    }
+    site.redis("hset running a 1 b 2");
+    let _prometheus = site.start_prometheus();
+    let status = |site: &Site| {
+        let output = program(site.home.path(), &site.api, &["status"]).output().unwrap();
+        serde_json::from_slice::<serde_json::Value>(&output.stdout).unwrap()
+    };
+    let backlog = |site: &Site| status(site)["clusterMetrics"]["metrics"]["backlog"]["value"].as_f64();
+    site.wait_for("the sum of both exporters", |site| backlog(site) == Some(4.0));
+    fs::remove_file(link).unwrap();
+    site.wait_for("another value", |site| backlog(site) != Some(4.0));
+    assert_eq!(backlog(&site), None);
+    assert!(status(&site).to_string().contains("the result is empty"));
+}
+
 #[test]
 fn every_job_of_a_burst_finishes_once_although_dropscale_is_killed_and_prometheus_stops() {
-    let has = |name| Command::new(name).arg("--version").output().is_ok();
-    if !(has("redis-server") && has("prometheus")) {
-        assert!(std::env::var_os("DROPSCALE_TEST_QUEUE").is_none(), "redis-server or prometheus is missing");
-        return eprintln!("skipped without redis-server and prometheus");
+    if !has_servers() {
+        return;
     }
     let mut site = Site::new();
     let jobs: Vec<String> = (0..JOBS).map(|job| job.to_string()).collect();
