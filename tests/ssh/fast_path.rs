@@ -25,7 +25,7 @@ fn the_key_delivers_samples_and_runs_nothing_else() {
     let Some(fleet) = restricted() else { return };
     let (code, out, err) = fleet.run(&["top", "-o", "json"]);
     assert!(code == 0 && out.matches("\"error\": null").count() == 2, "{out}{err}");
-    fleet.run(&["run", "--", "touch ~/ran"]);
+    assert_ne!(fleet.run(&["run", "--", "touch ~/ran"]).0, 0);
     assert!(!fleet.path("base/ran").exists());
 }
 
