@@ -19,6 +19,7 @@ mod observe;
 mod policy;
 mod release;
 mod released;
+mod rewritten_api;
 mod scaling;
 mod service;
 mod setup;

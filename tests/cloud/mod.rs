@@ -1,6 +1,6 @@
 //! The API client against a scripted server, which can send valid, invalid, late or partial responses.
 
-mod calls;
+pub mod calls;
 mod failures;
 mod limits;
 mod requests;

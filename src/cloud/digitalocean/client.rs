@@ -41,7 +41,7 @@ impl Client {
     pub async fn recent_actions(&self) -> Result<Vec<DropletAction>> {
         let request = ApiRequest::get(&["actions"], "actions:read").with("per_page", PER_PAGE);
         let (status, mut response) = self.connection.json(&request).await?;
-        let Some(Value::Array(mut actions)) = response.get_mut("actions").map(Value::take) else {
+        let Some(mut actions) = pages::take_items(&mut response, "actions", 0) else {
             return Err(self.connection.invalid_response(&request, status, "it has no list of actions"));
         };
         actions.retain(|action| action["resource_type"] == "droplet");

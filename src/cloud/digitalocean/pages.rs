@@ -45,7 +45,7 @@ async fn fetch_once(
         let responses = future::try_join_all(requests.iter().map(|request| connection.json(request))).await?;
         for (((status, mut response), request), page) in responses.into_iter().zip(&requests).zip(pages.clone()) {
             let invalid = |message: &str| connection.invalid_response(request, status, message);
-            let Some(Value::Array(here)) = response.get_mut(key).map(Value::take) else {
+            let Some(here) = take_items(&mut response, key, items.len()) else {
                 return Err(invalid(&format!("it has no list of {key}")));
             };
             if let Some(total) = total(&response) {
@@ -69,6 +69,15 @@ async fn fetch_once(
         }
     }
     Err(connection.invalid_response(request, 200, &format!("the list did not end after {MAX_PAGES} pages")))
+}
+
+/// Returns the items of a page that follows `earlier` items. An empty list can lack its key, but only the total proves that it is empty.
+pub fn take_items(response: &mut Value, key: &str, earlier: usize) -> Option<Vec<Value>> {
+    match response.get_mut(key).map(Value::take) {
+        Some(Value::Array(items)) => Some(items),
+        None | Some(Value::Null) => total(response).filter(|total| *total <= earlier as u64).map(|_| Vec::new()),
+        Some(_) => None,
+    }
 }
 
 /// Returns the number of items on all pages.
@@ -100,6 +109,12 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_page_behind_the_last_item_may_lack_its_key() {
+        let take = |earlier| take_items(&mut json!({"meta": {"total": 11}}), "tags", earlier);
+        assert_eq!([take(11), take(10)], [Some(Vec::new()), None]);
+    }
 
     #[test]
     fn the_next_page_is_found_in_every_form_the_api_has() {

@@ -233,6 +233,7 @@ impl TryFrom<Tag> for TagSummary {
 
     fn try_from(wire: Tag) -> Result<Self, String> {
         let count = wire.resources.pointer("/droplets/count").and_then(Value::as_u64);
+        let count = count.or((wire.resources["count"] == 0).then_some(0));
         Ok(Self { name: wire.name, droplets: count.ok_or("the number of droplets is missing")? })
     }
 }
@@ -294,6 +295,12 @@ mod tests {
     use serde_json::{from_value, json};
 
     use super::*;
+
+    #[test]
+    fn only_a_tag_without_any_resource_may_lack_its_number_of_droplets() {
+        let tag = |count| from_value::<Tag>(json!({ "name": "web", "resources": { "count": count } })).unwrap();
+        assert_eq!([0, 1].map(|count| TagSummary::try_from(tag(count)).ok().map(|tag| tag.droplets)), [Some(0), None]);
+    }
 
     #[test]
     fn an_invoice_may_have_credits_and_gaps() {

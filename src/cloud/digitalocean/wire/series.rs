@@ -20,6 +20,7 @@ pub fn parse(response: &Value) -> Result<Vec<LabelledSeries>, String> {
     match response.pointer("/data/result") {
         Some(Value::Array(list)) => list.iter().map(parse_series).collect(),
         Some(Value::Null) => Ok(Vec::new()),
+        None if response.pointer("/data/resultType").is_some() => Ok(Vec::new()),
         _ => Err("it has no data.result".to_owned()),
     }
 }
@@ -86,6 +87,7 @@ mod tests {
         assert_eq!(values(&odd), Ok(vec![(0, 1.0), (240, 2.5), (720, 3.0)]));
         assert_eq!(parse(&json!({"status": "success", "data": {"result": []}})), Ok(Vec::new()));
         assert_eq!(parse(&json!({"status": "success", "data": {"result": null}})), Ok(Vec::new()));
+        assert_eq!(parse(&json!({"status": "success", "data": {"resultType": "matrix"}})), Ok(Vec::new()));
     }
 
     #[test]

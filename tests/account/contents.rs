@@ -1,0 +1,77 @@
+//! The real program with what real accounts contain and the simulator does not.
+
+use std::process::Command;
+
+use portable_pty::CommandBuilder;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::cloud::server::Server;
+use crate::commands::{program, run};
+use crate::rewritten_api::{items, remove, rewritten};
+use crate::simulated_api::Api;
+use crate::tui::terminal::pty::Pty;
+
+/// Two droplets for $12 each behind the load balancer `lb`, and a user without a configuration.
+struct OddAccount {
+    api: Api,
+    server: Server,
+    home: TempDir,
+}
+
+impl OddAccount {
+    fn new(rewrite: impl Fn(&str, &mut Value) + Send + Sync + 'static) -> Self {
+        let api = Api::new(1, 0.25);
+        Self { server: rewritten(&api, rewrite), api, home: tempfile::tempdir().unwrap() }
+    }
+
+    fn command(&self, arguments: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
+        command.env_clear().env("HOME", self.home.path()).env("DIGITALOCEAN_API_URL", &self.server.address);
+        command.env("DIGITALOCEAN_ACCESS_TOKEN", "secret").args(arguments.split_whitespace());
+        command
+    }
+
+    fn run(&self, arguments: &str) -> (i32, String) {
+        let output = self.command(arguments).args(["-o", "text"]).output().unwrap();
+        (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    }
+
+    fn page(&self) -> Pty {
+        in_terminal(&self.command(""))
+    }
+}
+
+fn in_terminal(command: &Command) -> Pty {
+    let mut builder = CommandBuilder::new(command.get_program());
+    builder.env_clear();
+    command.get_envs().for_each(|(name, value)| builder.env(name, value.unwrap()));
+    builder.env("TERM", "xterm-256color");
+    builder.env("LANG", "C.UTF-8");
+    Pty::start(builder, (200, 36))
+}
+
+const INIT: &str = "init --droplet base --yes --dry-run";
+
+#[test]
+fn an_empty_list_may_lack_its_key() {
+    for is_null in [false, true] {
+        let account = OddAccount::new(move |_, body| {
+            for key in ["snapshots", "autoscale_pools", "firewalls", "invoice_items", "actions", "images"] {
+                if body.get(key).is_some() {
+                    *body = json!({ "links": {}, "meta": { "total": 0 } });
+                    body.as_object_mut().unwrap().extend(is_null.then(|| (key.to_owned(), Value::Null)));
+                }
+            }
+        });
+        let (code, text) = account.run(INIT);
+        assert_eq!(code, 0, "{text}");
+        for command in ["cost", "history"] {
+            let output = program(account.home.path(), &account.server.address, &[command]).output().unwrap();
+            assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+        }
+    }
+    let cut = OddAccount::new(|_, body| remove(body, "snapshots"));
+    let (code, text) = cut.run(INIT);
+    assert!(code == 1 && text.contains("it has no list of snapshots") && cut.api.is_unchanged(), "{text}");
+}
