@@ -19,6 +19,8 @@ pub use recent_requests::RecentRequests as RequestLog;
 pub use recent_requests::{RecentRequests, SentRequest};
 pub use request::ApiRequest;
 use tokio::time::{Instant, sleep};
+#[doc(hidden)]
+pub use types::DropletListing;
 pub use types::{
     Account, ActionId, ActionStatus, DropletAction, NewDroplet, NewLoadBalancer, SshKey, TagSummary, Usage, Window,
 };
@@ -54,6 +56,12 @@ pub trait Cloud: Send + Sync + 'static {
 
     /// Returns all droplets of the account.
     fn all_droplets(&self) -> impl Future<Output = Result<Vec<Droplet>>> + Send;
+
+    /// Like [`Self::all_droplets`], but with gaps instead of errors. Only for watching: hidden tags look like none.
+    #[doc(hidden)]
+    fn readable_droplets(&self) -> impl Future<Output = Result<DropletListing>> + Send {
+        async { Ok(DropletListing { droplets: self.all_droplets().await?, ..DropletListing::default() }) }
+    }
 
     /// Returns the same droplets as [`Self::droplets`], as the API's own JSON objects.
     fn droplet_documents(&self, tag: &str) -> impl Future<Output = Result<Vec<serde_json::Value>>> + Send;

@@ -4,7 +4,21 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::cluster::DropletId;
+use super::CloudError;
+use crate::cluster::{Droplet, DropletId};
+
+/// The droplets of an account, as far as they can be read.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default)]
+pub struct DropletListing {
+    pub(crate) droplets: Vec<Droplet>,
+    /// Why GPU droplets are missing.
+    pub(crate) gpu_error: Option<CloudError>,
+    /// Why some of the droplets seem to have no tags.
+    pub(crate) hidden_tags: Option<CloudError>,
+    /// Why a droplet was left out.
+    pub(crate) invalid: Option<CloudError>,
+}
 
 /// An SSH key of the account.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

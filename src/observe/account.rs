@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future;
 use tokio::time::timeout;
 
-use crate::cloud::{Cloud, CloudError, CloudErrorKind};
+use crate::cloud::{Cloud, CloudError, CloudErrorKind, DropletListing};
 use crate::cluster::{Observation, Resources};
 
 /// The droplets do not wait longer for the other lists.
@@ -44,12 +44,19 @@ impl fmt::Display for Gap {
 /// Lists the account. A part that fails stays as it is in `previous`.
 pub async fn read_account(cloud: &impl Cloud, previous: &Resources) -> Result<(Resources, Vec<Gap>), CloudError> {
     let balancers = optional("Load balancers", cloud.load_balancers());
-    let (droplets, balancers, pools) =
-        future::join3(cloud.all_droplets(), balancers, optional("Autoscale Pools", cloud.pools())).await;
-    let gaps = [balancers.as_ref().err(), pools.as_ref().err()].into_iter().flatten().cloned().collect();
+    let (listing, balancers, pools) =
+        future::join3(cloud.readable_droplets(), balancers, optional("Autoscale Pools", cloud.pools())).await;
+    let DropletListing { droplets, gpu_error, hidden_tags, invalid } = listing?;
+    let known_gpus = previous.droplets.values().filter(|it| gpu_error.is_some() && it.size.slug.starts_with("gpu"));
+    let droplets = known_gpus.cloned().chain(droplets).map(|droplet| (droplet.id, droplet)).collect();
+    let gaps = [("GPU droplets", gpu_error), ("Some droplets", invalid), ("Tags", hidden_tags)]
+        .into_iter()
+        .filter_map(|(part, error)| Some(Gap { part, error: Some(error?) }))
+        .chain([balancers.as_ref().err(), pools.as_ref().err()].into_iter().flatten().cloned())
+        .collect();
     let resources = Resources {
         at: cloud.clock().now(),
-        droplets: droplets?.into_iter().map(|droplet| (droplet.id, droplet)).collect(),
+        droplets,
         balancers: balancers.unwrap_or_else(|_| previous.balancers.clone()),
         pools: pools.unwrap_or_else(|_| previous.pools.clone()),
     };
@@ -65,5 +72,5 @@ async fn optional<T>(part: &'static str, list: impl Future<Output = Result<T, Cl
 #[must_use]
 pub fn listing_requests(resources: &Resources) -> u32 {
     let pages = resources.droplets.len().div_ceil(Observation::DROPLETS_PER_REQUEST).max(1);
-    u32::try_from(pages + resources.balancers.len() / 50 + resources.pools.len() + 2).unwrap_or(u32::MAX)
+    u32::try_from(pages + resources.balancers.len() / 50 + resources.pools.len() + 3).unwrap_or(u32::MAX)
 }

@@ -49,7 +49,7 @@ impl Unconfigured {
     /// Finds a group by its name.
     pub async fn find_group(&self, name: &str, console: Console) -> Result<(Group, Resources), Failure> {
         let (resources, gaps) = read_account(&*self.client, &Resources::default()).await?;
-        for gap in gaps {
+        for gap in &gaps {
             console.warn(&safe(&gap.to_string(), console.style));
         }
         let group = resources.find_group(name).ok_or_else(|| {
@@ -60,7 +60,8 @@ impl Unconfigured {
                 }
                 hint => hint,
             };
-            Failure::new(Exit::Usage, format!("the account has no load balancer, Autoscale Pool or tag {name:?}{hint}"))
+            let account = if gaps.is_empty() { "the account" } else { "the readable part of the account" };
+            Failure::new(Exit::Usage, format!("{account} has no load balancer, Autoscale Pool or tag {name:?}{hint}"))
         })?;
         Ok((group, resources))
     }

@@ -75,3 +75,66 @@ fn an_empty_list_may_lack_its_key() {
     let (code, text) = cut.run(INIT);
     assert!(code == 1 && text.contains("it has no list of snapshots") && cut.api.is_unchanged(), "{text}");
 }
+
+fn gpu_droplet() -> Value {
+    let mut gpu = crate::cloud::calls::droplet(77);
+    (gpu["name"], gpu["tags"], gpu["size_slug"]) = (json!("trainer"), json!(["ml"]), json!("gpu-h100x1-80gb"));
+    gpu["size"] = json!({ "price_hourly": 3.39, "price_monthly": 2522.16 });
+    gpu
+}
+
+#[test]
+fn gpu_droplets_are_listed_and_counted() {
+    let account = OddAccount::new(|path, body| {
+        if path.contains("type=gpus") {
+            *body = json!({ "droplets": [gpu_droplet()], "meta": { "total": 1 } });
+        }
+    });
+    account.page().expect("3 droplets in nyc3 for $2546/mo");
+    let (code, text) = account.run("status --cluster ml");
+    assert!(code == 0 && text.contains("trainer"), "{text}");
+    let (code, text) = account.run("init --droplet trainer --yes --dry-run");
+    assert!(code == 0 && text.contains("trainer"), "{text}");
+}
+
+#[test]
+fn gpu_droplets_that_cannot_be_listed_are_named_and_stop_nothing() {
+    let account = OddAccount::new(|path, body| {
+        if path.contains("type=gpus") {
+            *body = json!(400);
+        }
+    });
+    let mut page = account.page();
+    page.expect("2 droplets in nyc3");
+    page.expect("GPU droplets cannot be read");
+    assert_eq!(account.run(INIT).0, 0);
+}
+
+#[test]
+fn without_tags_watching_goes_on_and_scaling_refuses() {
+    for (without, message) in [(2, "the token lacks the scope tag:read"), (1, "need the scope tag:read")] {
+        let account = OddAccount::new(move |_, body| {
+            items(body, "droplets").into_iter().take(without).for_each(|droplet| remove(droplet, "tags"));
+        });
+        let mut page = account.page();
+        page.expect("2 droplets in nyc3");
+        page.expect(message);
+        let (code, text) = account.run("status --cluster lb");
+        assert!(code == 0 && text.contains("web001") && text.contains(message), "{text}");
+        let (code, text) = account.run("status --cluster typo");
+        assert!(code == 2 && text.contains("the readable part of the account has no"), "{text}");
+        assert_ne!(account.run(INIT).0, 0);
+        let (code, _, err) = run(&account.server.address, &["up", "--yes"]);
+        assert!(code != 0 && err.contains("tag:read") && account.api.is_unchanged(), "{err}");
+    }
+}
+
+#[test]
+fn an_unreadable_droplet_is_named_and_hides_no_other() {
+    let account = OddAccount::new(|_, body| {
+        items(body, "droplets").into_iter().take(1).for_each(|droplet| droplet["region"] = Value::Null);
+    });
+    let mut page = account.page();
+    page.expect("1 droplet in nyc3");
+    page.expect("Some droplets cannot be read");
+}

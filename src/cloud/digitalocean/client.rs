@@ -8,11 +8,12 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::connection::Connection;
+use super::droplets::droplets_request;
 use super::options::ClientOptions;
 use super::{pages, wire};
 use crate::cloud::{
-    Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, NewDroplet, NewLoadBalancer, RecentRequests,
-    Result, ServerClock, SshKey, TagSummary, Usage, Window,
+    Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, DropletListing, NewDroplet, NewLoadBalancer,
+    RecentRequests, Result, ServerClock, SshKey, TagSummary, Usage, Window,
 };
 use crate::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Health, Image, InvoiceItem, LabelledSeries, LoadBalancer,
@@ -20,7 +21,7 @@ use crate::cluster::{
 };
 
 /// The API's maximum.
-const PER_PAGE: u32 = 200;
+pub(super) const PER_PAGE: u32 = 200;
 /// Larger pages of load balancers are known to time out.
 const BALANCERS_PER_PAGE: u32 = 50;
 
@@ -66,14 +67,14 @@ impl Client {
     }
 
     /// Returns the items of a list as JSON. An item that moves to the next page between two requests is returned once.
-    async fn documents(&self, request: &ApiRequest, key: &str, per_page: u32) -> Result<Vec<Value>> {
+    pub(super) async fn documents(&self, request: &ApiRequest, key: &str, per_page: u32) -> Result<Vec<Value>> {
         let mut items = pages::fetch_all(&self.connection, request, key, per_page).await?;
         let mut ids = HashSet::new();
         items.retain(|item| item.get("id").is_none_or(|id| ids.insert(id.to_string())));
         Ok(items)
     }
 
-    fn parse_all<W, T>(&self, request: &ApiRequest, items: Vec<Value>) -> Result<Vec<T>>
+    pub(super) fn parse_all<W, T>(&self, request: &ApiRequest, items: Vec<Value>) -> Result<Vec<T>>
     where
         W: DeserializeOwned,
         T: TryFrom<W, Error = String>,
@@ -147,15 +148,23 @@ impl Cloud for Client {
     }
 
     async fn droplets(&self, tag: &str) -> Result<Vec<Droplet>> {
-        self.list::<wire::Droplet, _>(tagged_droplets(tag), "droplets", PER_PAGE).await
+        self.parse_droplets(self.droplet_documents(tag).await?)
     }
 
     async fn all_droplets(&self) -> Result<Vec<Droplet>> {
-        self.list::<wire::Droplet, _>(ApiRequest::get(&["droplets"], "droplet:read"), "droplets", PER_PAGE).await
+        match self.account_documents().await? {
+            (_, Some(error)) if error.is_transient() => Err(error),
+            // An API that refuses to list GPU droplets must not stop work on the others.
+            (items, _) => self.parse_droplets(items),
+        }
+    }
+
+    async fn readable_droplets(&self) -> Result<DropletListing> {
+        self.list_readable_droplets().await
     }
 
     async fn droplet_documents(&self, tag: &str) -> Result<Vec<Value>> {
-        self.documents(&tagged_droplets(tag), "droplets", PER_PAGE).await
+        self.documents(&droplets_request().with("tag_name", tag), "droplets", PER_PAGE).await
     }
 
     async fn droplet(&self, id: DropletId) -> Result<Droplet> {
@@ -365,10 +374,6 @@ fn droplet_series_name(series: DropletSeries) -> (&'static str, Option<(&'static
         DropletSeries::PrivateOutbound => ("bandwidth", Some(("private", "outbound"))),
         DropletSeries::PrivateInbound => ("bandwidth", Some(("private", "inbound"))),
     }
-}
-
-fn tagged_droplets(tag: &str) -> ApiRequest {
-    ApiRequest::get(&["droplets"], "droplet:read").with("tag_name", tag)
 }
 
 fn ignore_not_found(result: Result<()>) -> Result<()> {

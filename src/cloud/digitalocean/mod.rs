@@ -2,11 +2,12 @@
 //!
 //! `client` has the calls, `connection` sends them: `rate_limit` delays them, `http` exchanges one request for one
 //! response, `failure` finds out what an error means, and `retry` decides whether to try again. `wire` reads the JSON.
-//! `scopes` checks the token.
+//! `droplets` combines the lists of droplets, and `scopes` checks the token.
 
 mod api_url;
 mod client;
 mod connection;
+mod droplets;
 mod failure;
 mod http;
 mod options;

@@ -112,6 +112,10 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
 }
 
 fn list_droplets(world: &World, request: &Request) -> Result<Response> {
+    if request.query.get("type").is_some_and(|kind| kind == "gpus") {
+        // No size of the simulation has a GPU.
+        return request.page("droplets", &[], Value::clone);
+    }
     let Some(tag) = request.query.get("tag_name") else {
         let droplets: Vec<&Droplet> = world.droplets().filter(|droplet| world.is_visible(droplet)).collect();
         return request.page("droplets", &droplets, |droplet| documents::droplet(droplet, world));

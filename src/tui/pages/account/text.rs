@@ -9,8 +9,9 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
 use crate::backtest::savings::Savings;
-use crate::cluster::{Cost, DropletId, Group, dollars, plural, short_list};
+use crate::cluster::{Cost, DropletId, Group, GroupId, dollars, plural, short_list};
 use crate::findings::{FindingGroup, group_findings};
+use crate::observe::Gap;
 use crate::tui::format::{fit, monthly};
 use crate::tui::status::connection_problem;
 use crate::tui::view::Context;
@@ -65,8 +66,10 @@ pub fn heading(context: &Context, group: &Group, is_selected: bool, is_folded: b
         (listed, all) if listed < all => format!("{listed} of its {}, {cost}/mo", plural(all, "droplet")),
         (_, all) => format!("{}, {cost}/mo", plural(all, "droplet")),
     };
+    let has_gaps = context.state.account.iter().flat_map(|it| &it.gaps).any(|gap| gap.part != Gap::METRICS);
     let kind = match configured_cluster(context, group) {
         Some(index) => format!("load balancer of the cluster {}", context.state.clusters[index].spec.name),
+        None if group.id == GroupId::Others && has_gaps => "no known load balancer, pool or tag".to_owned(),
         None => group.describe(),
     };
     let name = fit(&group.name, 30).bold();
