@@ -9,13 +9,14 @@ use serde::Serialize;
 
 use super::{ClusterSpec, DropletId, LoadBalancer, Member, Observation, Price, clone_number, elapsed};
 
-/// The price of each node of a load balancer. The API does not tell it.
+/// The price of each node of a regional load balancer. The API does not tell it.
 const LOAD_BALANCER: Price = Price { hourly: 12.0 / 672.0, monthly: 12.0 };
 
 impl LoadBalancer {
-    pub(crate) fn price(&self) -> Price {
+    pub(crate) fn price(&self) -> Option<Price> {
         let nodes = f64::from(self.nodes);
-        Price { hourly: LOAD_BALANCER.hourly * nodes, monthly: LOAD_BALANCER.monthly * nodes }
+        (!self.is_global())
+            .then_some(Price { hourly: LOAD_BALANCER.hourly * nodes, monthly: LOAD_BALANCER.monthly * nodes })
     }
 }
 
@@ -49,7 +50,7 @@ pub struct Bill {
     pub droplets: BillPart,
     /// The part for clones that were deleted, if known.
     pub deleted_droplets: Option<BillPart>,
-    /// The part for the load balancer, if it was found.
+    /// The part for the load balancer, if it was found and its cost is known.
     pub load_balancer: Option<BillPart>,
 }
 
@@ -105,9 +106,11 @@ impl Bill {
         let existing: Vec<Option<BillPart>> = observation.members.iter().map(charge).collect();
         let deleted = month.deleted(observation, spec);
         let load_balancer = observation.load_balancer.as_ref().map(|balancer| {
-            month.charge(|item| item.uuid.as_ref() == Some(&balancer.id.0), month.start, balancer.price())
+            Some(month.charge(|item| item.uuid.as_ref() == Some(&balancer.id.0), month.start, balancer.price()?))
         });
-        let is_complete = invoice.is_some() && !existing.contains(&None) && !deleted.contains(&None);
+        let is_complete =
+            invoice.is_some() && existing.iter().chain(&deleted).chain(&load_balancer).all(Option::is_some);
+        let load_balancer = load_balancer.flatten();
         let droplets = BillPart::sum(existing.into_iter().flatten());
         let deleted_droplets = invoice.map(|_| BillPart::sum(deleted.into_iter().flatten()));
         let BillPart { so_far, forecast } =

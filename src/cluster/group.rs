@@ -240,6 +240,7 @@ impl Group {
     #[must_use]
     pub fn describe(&self) -> String {
         let kind = match &self.id {
+            _ if self.balancer.as_ref().is_some_and(LoadBalancer::is_global) => Some("global load balancer".to_owned()),
             GroupId::LoadBalancer(_) => Some("load balancer".to_owned()),
             GroupId::Tag(_) => Some("tag".to_owned()),
             GroupId::Others => Some("no load balancer, pool or tag".to_owned()),

@@ -124,6 +124,11 @@ impl LoadBalancer {
         droplet.run_command(&format!("curl -i {}", shell_words::quote(&url)))
     }
 
+    /// Returns true if it has no region. Its targets can be other load balancers instead of droplets.
+    pub(crate) fn is_global(&self) -> bool {
+        self.region.is_empty()
+    }
+
     /// Returns true if it lists this droplet.
     #[must_use]
     pub fn has(&self, id: DropletId) -> bool {

@@ -29,11 +29,14 @@ pub async fn run(subject: Subject<'_>, console: Console) -> Result<Exit, Failure
             format!("{}, {month}\n", console.style.paint(Ink::Strong, &safe(&subject.spec().name, console.style)));
         let _ = writeln!(text, "  so far            {at_least}${:.2}", bill.so_far);
         let _ = writeln!(text, "  end of the month  {at_least}${:.2} if nothing changes", bill.forecast);
-        let nodes = observation.load_balancer.as_ref().map_or(1, |balancer| balancer.nodes as usize);
+        let balancer = match &observation.load_balancer {
+            Some(balancer) if balancer.is_global() => "global load balancer".to_owned(),
+            found => format!("load balancer, {}", plural(found.as_ref().map_or(1, |it| it.nodes as usize), "node")),
+        };
         for (name, part) in [
             (plural(observation.members.len(), "droplet"), Some(bill.droplets)),
             ("deleted droplets".to_owned(), bill.deleted_droplets),
-            (format!("load balancer, {}", plural(nodes, "node")), bill.load_balancer),
+            (balancer, bill.load_balancer),
         ]
         .into_iter()
         .take(if !subject.spec().has_load_balancer() && observation.load_balancer.is_none() { 2 } else { 3 })

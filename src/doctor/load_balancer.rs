@@ -41,7 +41,7 @@ fn check_network(balancer: &LoadBalancer, facts: &Facts<'_>) -> Option<BalancerF
     let clone = &facts.spec.clone;
     let region = clone.region.as_ref().unwrap_or(&base.region);
     let vpc = clone.vpc.as_ref().or(base.vpc.as_ref());
-    let is_other_region = !balancer.region.is_empty() && balancer.region != *region;
+    let is_other_region = !balancer.is_global() && balancer.region != *region;
     let is_other_vpc = balancer.vpc.is_some() && vpc.is_some() && balancer.vpc.as_ref() != vpc;
     (is_other_region || is_other_vpc).then(|| BalancerFault::Unreachable {
         name: balancer.name.clone(),

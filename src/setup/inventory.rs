@@ -43,7 +43,7 @@ impl Inventory {
             future::try_join4(cloud.all_droplets(), cloud.load_balancers(), cloud.snapshots(), pool_members).await?;
         let (mut droplets, mut load_balancers, mut snapshots, pool_members) = lists;
         droplets.sort_by_key(|droplet| (droplet.created_at, droplet.id));
-        load_balancers.retain(|balancer| !balancer.region.is_empty());
+        load_balancers.retain(|balancer| !balancer.is_global());
         snapshots.sort_by_key(|image| std::cmp::Reverse((image.created_at, image.id)));
         Ok(Self { droplets, load_balancers, snapshots, pool_members })
     }

@@ -138,3 +138,24 @@ fn an_unreadable_droplet_is_named_and_hides_no_other() {
     page.expect("1 droplet in nyc3");
     page.expect("Some droplets cannot be read");
 }
+
+#[test]
+fn a_global_load_balancer_is_not_called_idle_and_has_no_known_price() {
+    for region in [Value::Null, json!({ "slug": "nyc3" })] {
+        let account = OddAccount::new(move |_, body| {
+            if let Some(list) = body["load_balancers"].as_array_mut() {
+                let targets = [list[0]["id"].clone()];
+                list.push(json!({
+                    "id": "7", "name": "world", "status": "active", "type": "GLOBAL", "region": region,
+                    "target_load_balancer_ids": targets, "created_at": "2026-01-01T00:00:00Z",
+                }));
+            }
+        });
+        let mut page = account.page();
+        page.expect("world  global load balancer");
+        page.expect("2 load balancers for ≥$12/mo");
+        assert!(!page.text().contains("still billed"), "{}", page.text());
+        let (code, text) = account.run("cost --cluster world");
+        assert!(code == 0 && text.contains("global load balancer     unknown"), "{text}");
+    }
+}

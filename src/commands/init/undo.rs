@@ -62,7 +62,7 @@ pub async fn undo(args: &InitArgs, session: &Session, console: Console) -> Resul
     let document = || {
         let kept: Vec<_> =
             departure.kept.iter().map(|(tag, why)| json!({ "tag": tag, "reason": why.to_string() })).collect();
-        let balancer = observation.load_balancer.as_ref().map(|balancer| balancer.price().monthly);
+        let balancer = observation.load_balancer.as_ref().and_then(|balancer| Some(balancer.price()?.monthly));
         let monthly = json!({ "droplets": observation.cost().monthly, "load_balancer": balancer });
         json!({ "success": true, "msg": message, "removed": removed, "kept": kept, "version": version, "monthly": monthly })
     };
@@ -83,7 +83,7 @@ fn describe_rest(observation: &Observation, spec: &ClusterSpec) -> Vec<String> {
         observation
             .load_balancer
             .iter()
-            .map(|it| format!("  the load balancer {}: {}", it.name, text::price(Some(it.price())))),
+            .map(|it| format!("  the load balancer {}: {}", it.name, text::price(it.price()))),
     );
     let released = observation.release_records.iter().map(|record| record.version.image);
     let used: Vec<u64> = released

@@ -3,7 +3,7 @@
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
-use crate::cluster::{DropletId, Group, Manager};
+use crate::cluster::{DropletId, Group, LoadBalancer, Manager};
 use crate::tui::view::Context;
 
 /// Returns why something is missing or late.
@@ -36,6 +36,9 @@ pub fn init_line(context: &Context, group: &Group, droplet: Option<DropletId>) -
     let command = context.state.account.as_ref().and_then(|account| account.resources.init_command(group, droplet));
     let text = match (&group.manager, &command) {
         (Some(Manager::Pool(_) | Manager::Kubernetes), _) => "DigitalOcean scales these droplets",
+        (_, None) if group.balancer.as_ref().is_some_and(LoadBalancer::is_global) => {
+            "To autoscale, start from a regional load balancer"
+        }
         (_, None) => "Autoscaling starts from a running droplet",
         (Some(Manager::Dropscale(_)), _) => "To manage it from here, too: ",
         (None, _) if group.balancer.is_some() => "To autoscale it: ",

@@ -72,6 +72,7 @@ impl TryFrom<LoadBalancer> for cluster::LoadBalancer {
         if wire.id.is_empty() {
             return Err("the id is empty".to_owned());
         }
+        let region = wire.region["slug"].as_str().filter(|_| wire.kind != "GLOBAL");
         Ok(Self {
             forwards_http: wire.forwards_http(),
             request_timeout: wire
@@ -87,7 +88,7 @@ impl TryFrom<LoadBalancer> for cluster::LoadBalancer {
             name: wire.name,
             status: wire.status,
             ip: wire.ip.filter(|ip| !ip.is_empty()),
-            region: wire.region.get("slug").and_then(Value::as_str).unwrap_or_default().to_owned(),
+            region: region.unwrap_or_default().to_owned(),
             vpc: wire.vpc_uuid.filter(|vpc| !vpc.is_empty()),
             project: wire.project_id.filter(|project| !project.is_empty()),
             membership: wire.tag.filter(|tag| !tag.is_empty()).map_or(Membership::ById, Membership::ByTag),

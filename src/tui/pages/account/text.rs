@@ -9,7 +9,7 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
 use crate::backtest::savings::Savings;
-use crate::cluster::{Cost, DropletId, Group, GroupId, dollars, plural, short_list};
+use crate::cluster::{Cost, DropletId, Group, GroupId, LoadBalancer, dollars, plural, short_list};
 use crate::findings::{FindingGroup, group_findings};
 use crate::observe::Gap;
 use crate::tui::format::{fit, monthly};
@@ -33,7 +33,7 @@ pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
                 count => format!("{} in {regions} for {}/mo", plural(count, "droplet"), monthly(&observation.cost())),
             };
             if let balancers @ [_, ..] = &account.resources.balancers[..] {
-                let cost = Cost::sum(balancers.iter().map(|balancer| Some(balancer.price())));
+                let cost = Cost::sum(balancers.iter().map(LoadBalancer::price));
                 text = format!("{text}, and {} for {}/mo", plural(balancers.len(), "load balancer"), monthly(&cost));
             }
             lines.push(text.into());
@@ -59,12 +59,9 @@ pub fn heading(context: &Context, group: &Group, is_selected: bool, is_folded: b
         .flat_map(|account| group.listed.iter().filter_map(|id| account.resources.droplets.get(id)));
     let cost = monthly(&Cost::sum(droplets.map(|droplet| droplet.size.price)));
     let count = match (group.listed.len(), group.members.len()) {
-        (0, 0) => format!(
-            "no droplets, and still billed ({}/mo)",
-            dollars(group.balancer.as_ref().map_or(0.0, |it| it.price().monthly))
-        ),
-        (listed, all) if listed < all => format!("{listed} of its {}, {cost}/mo", plural(all, "droplet")),
-        (_, all) => format!("{}, {cost}/mo", plural(all, "droplet")),
+        (0, 0) => describe_empty(group),
+        (listed, all) if listed < all => Some(format!("{listed} of its {}, {cost}/mo", plural(all, "droplet"))),
+        (_, all) => Some(format!("{}, {cost}/mo", plural(all, "droplet"))),
     };
     let has_gaps = context.state.account.iter().flat_map(|it| &it.gaps).any(|gap| gap.part != Gap::METRICS);
     let kind = match configured_cluster(context, group) {
@@ -74,7 +71,18 @@ pub fn heading(context: &Context, group: &Group, is_selected: bool, is_folded: b
     };
     let name = fit(&group.name, 30).bold();
     let name = if is_selected { name.patch_style(theme.selected) } else { name };
-    Line::from(vec![name, Span::styled(format!("{}  {count}  {kind}", if is_folded { " …" } else { "" }), theme.label)])
+    let count = count.map(|count| format!("  {count}")).unwrap_or_default();
+    Line::from(vec![name, Span::styled(format!("{}{count}  {kind}", if is_folded { " …" } else { "" }), theme.label)])
+}
+
+/// Describes a group of which the account lists no droplet. A global load balancer needs none.
+fn describe_empty(group: &Group) -> Option<String> {
+    let unlisted = group.balancer.as_ref().map_or(0, |balancer| balancer.members.len());
+    Some(match &group.balancer {
+        _ if unlisted > 0 => format!("{}, not listed", plural(unlisted, "droplet")),
+        Some(balancer) => format!("no droplets, and still billed ({}/mo)", dollars(balancer.price()?.monthly)),
+        None => "no droplets".to_owned(),
+    })
 }
 
 /// Draws what autoscaling would have saved in the selected group, and how to get it.
