@@ -85,7 +85,11 @@ impl Resources {
         }
         // A load balancer without droplets is billed, too.
         let balancers = self.balancers.iter().map(|balancer| GroupId::LoadBalancer(balancer.id.clone()));
-        let mut listed: BTreeMap<GroupId, BTreeSet<DropletId>> = balancers.map(|id| (id, BTreeSet::new())).collect();
+        // A pool without droplets can create some at any time.
+        let empty_pools =
+            self.pools.iter().filter(|pool| !pool.members.keys().any(|id| self.droplets.contains_key(id)));
+        let ids = balancers.chain(empty_pools.map(|pool| GroupId::Pool(pool.id.clone())));
+        let mut listed: BTreeMap<GroupId, BTreeSet<DropletId>> = ids.map(|id| (id, BTreeSet::new())).collect();
         for droplet in self.droplets.values() {
             listed.entry(self.place(droplet, &tagged)).or_default().insert(droplet.id);
         }
@@ -157,12 +161,13 @@ impl Resources {
             GroupId::Kubernetes => "Kubernetes",
         };
         let members: Vec<DropletId> = droplets.iter().map(|droplet| droplet.id).collect();
+        let manager = if id == GroupId::Account { None } else { self.manager(&droplets, balancer.is_some()) };
         Group {
             name: name.to_owned(),
             listed: members.iter().copied().filter(|id| listed.contains(id)).collect(),
             members,
             balancer: balancer.cloned(),
-            manager: if id == GroupId::Account { None } else { self.manager(&droplets, balancer.is_some()) },
+            manager: manager.or_else(|| pool.cloned().map(Manager::Pool)),
             id,
         }
     }

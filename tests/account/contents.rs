@@ -159,3 +159,25 @@ fn a_global_load_balancer_is_not_called_idle_and_has_no_known_price() {
         assert!(code == 0 && text.contains("global load balancer     unknown"), "{text}");
     }
 }
+
+#[test]
+fn a_pool_without_droplets_is_listed_and_a_deleted_one_hides_no_other() {
+    let account = OddAccount::new(|path, body| match path.split('?').next().unwrap() {
+        "droplets/autoscale" => {
+            let pool = |id| json!({ "id": id, "name": id, "config": { "min_instances": 1, "max_instances": 3 } });
+            *body = json!({ "autoscale_pools": [pool("empty"), pool("gone"), pool("starting")] });
+        }
+        "droplets/autoscale/empty/members" => *body = json!({ "meta": { "total": 0 } }),
+        "droplets/autoscale/gone/members" => *body = json!(404),
+        "droplets/autoscale/starting/members" => {
+            *body = json!({ "droplets": [{ "status": "provisioning" }, { "droplet_id": 5 }] });
+        }
+        _ => {}
+    });
+    let mut page = account.page();
+    page.expect("empty  no droplets  Autoscale Pool, 1 to 3 droplets");
+    page.expect("starting  1 droplet, not listed  Autoscale Pool");
+    assert!(!page.text().contains("billed"), "{}", page.text());
+    let (code, text) = account.run("status --cluster empty");
+    assert!(code == 0 && text.contains("Autoscale Pool, 1 to 3 droplets"), "{text}");
+}

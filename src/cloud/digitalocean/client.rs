@@ -295,7 +295,13 @@ impl Cloud for Client {
         let pools: Vec<Pool> = self.list::<wire::Pool, _>(request, "autoscale_pools", PER_PAGE).await?;
         let with_members = pools.into_iter().map(|pool| async move {
             let request = ApiRequest::get(&["droplets", "autoscale", &pool.id, "members"], "droplet:read");
-            let members = self.list::<wire::PoolMember, (DropletId, Health)>(request, "droplets", PER_PAGE).await?;
+            let mut members = match self.documents(&request, "droplets", PER_PAGE).await {
+                // It was deleted a moment ago.
+                Err(error) if error.is_not_found() => Vec::new(),
+                members => members?,
+            };
+            members.retain(|member| member["status"] != "provisioning" || !member["droplet_id"].is_null());
+            let members = self.parse_all::<wire::PoolMember, (DropletId, Health)>(&request, members)?;
             Ok(Pool { members: members.into_iter().collect(), ..pool })
         });
         future::try_join_all(with_members).await

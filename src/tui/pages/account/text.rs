@@ -77,7 +77,8 @@ pub fn heading(context: &Context, group: &Group, is_selected: bool, is_folded: b
 
 /// Describes a group of which the account lists no droplet. A global load balancer needs none.
 fn describe_empty(group: &Group) -> Option<String> {
-    let unlisted = group.balancer.as_ref().map_or(0, |balancer| balancer.members.len());
+    let unlisted = group.balancer.as_ref().map(|balancer| balancer.members.len());
+    let unlisted = unlisted.or(group.pool().map(|pool| pool.members.len())).unwrap_or(0);
     Some(match &group.balancer {
         _ if unlisted > 0 => format!("{}, not listed", plural(unlisted, "droplet")),
         Some(balancer) => format!("no droplets, and still billed ({}/mo)", dollars(balancer.price()?.monthly)),
