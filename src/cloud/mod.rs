@@ -110,6 +110,12 @@ pub trait Cloud: Send + Sync + 'static {
     /// Returns one load balancer.
     fn load_balancer(&self, id: &LoadBalancerId) -> impl Future<Output = Result<LoadBalancer>> + Send;
 
+    /// Returns when a load balancer that has been read was created, if that is known.
+    #[doc(hidden)]
+    fn load_balancer_created_at(&self, _id: &LoadBalancerId) -> Option<jiff::Timestamp> {
+        None
+    }
+
     /// Creates a load balancer. After an error with [`CloudError::may_have_succeeded`] it may exist: search for its name.
     fn create_load_balancer(&self, new: &NewLoadBalancer) -> impl Future<Output = Result<LoadBalancer>> + Send;
 

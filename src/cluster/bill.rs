@@ -7,7 +7,7 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
 use serde::Serialize;
 
-use super::{ClusterSpec, DropletId, LoadBalancer, Member, Observation, Price, clone_number, elapsed};
+use super::{ClusterSpec, DropletId, LoadBalancer, LoadBalancerId, Member, Observation, Price, clone_number, elapsed};
 
 /// The price of each node of a regional load balancer. The API does not tell it.
 const LOAD_BALANCER: Price = Price { hourly: 12.0 / 672.0, monthly: 12.0 };
@@ -80,33 +80,49 @@ struct Month<'a> {
 
 impl Month<'_> {
     /// Returns what a resource costs until now and until the end of the month. DigitalOcean never charges more than the monthly price.
-    fn charge(&self, is_it: impl Fn(&InvoiceItem) -> bool, created_at: Timestamp, price: Price) -> BillPart {
+    fn charge(
+        &self,
+        is_it: impl Fn(&InvoiceItem) -> bool,
+        created_at: Option<Timestamp>,
+        price: Price,
+    ) -> Option<BillPart> {
         let items = || self.invoice.iter().filter(|item| is_it(item)).filter_map(|item| item.amount.zip(item.until));
         let billed: f64 = items().map(|(amount, _)| amount).sum();
-        let from = items().map(|(_, until)| until).max().unwrap_or(created_at).max(self.start);
+        let from = items().map(|(_, until)| until).max().or(created_at)?.max(self.start);
         let hours = |until| elapsed(from, until).as_secs_f64() / 3600.0;
         let [so_far, forecast] =
             [self.now, self.end].map(|until| (billed + price.hourly * hours(until)).min(price.monthly).max(billed));
-        BillPart { so_far, forecast }
+        Some(BillPart { so_far, forecast })
     }
 }
 
 impl Bill {
-    /// Returns the bill for the month of the observation. Without an invoice, deleted droplets are missing.
+    /// Returns the bill for the month of the observation. Without an invoice, deleted droplets are missing. The load balancer
+    /// is assumed to be older than the month.
     #[must_use]
     pub fn new(observation: &Observation, spec: &ClusterSpec, invoice: Option<&[InvoiceItem]>) -> Self {
+        Self::calculate(observation, spec, invoice, |_| Some(Timestamp::UNIX_EPOCH))
+    }
+
+    /// Like [`Self::new`], with a function that returns when the load balancer was created.
+    pub(crate) fn calculate(
+        observation: &Observation,
+        spec: &ClusterSpec,
+        invoice: Option<&[InvoiceItem]>,
+        created_at: impl Fn(&LoadBalancerId) -> Option<Timestamp>,
+    ) -> Self {
         let now = observation.at;
         let first = now.to_zoned_datetime(TimeZone::UTC).date().first_of_month();
         let midnight = |date: Date| date.to_zoned_datetime(TimeZone::UTC).map_or(now, |time| time.timestamp());
         let end = first.checked_add(1.month()).map_or(now, midnight);
         let month = Month { start: midnight(first), now, end, invoice: invoice.unwrap_or_default() };
         let charge = |Member { droplet, .. }: &Member| {
-            Some(month.charge(|item| item.droplet == Some(droplet.id), droplet.created_at, droplet.size.price?))
+            month.charge(|item| item.droplet == Some(droplet.id), Some(droplet.created_at), droplet.size.price?)
         };
         let existing: Vec<Option<BillPart>> = observation.members.iter().map(charge).collect();
         let deleted = month.deleted(observation, spec);
         let load_balancer = observation.load_balancer.as_ref().map(|balancer| {
-            Some(month.charge(|item| item.uuid.as_ref() == Some(&balancer.id.0), month.start, balancer.price()?))
+            month.charge(|item| item.uuid.as_ref() == Some(&balancer.id.0), created_at(&balancer.id), balancer.price()?)
         });
         let is_complete =
             invoice.is_some() && existing.iter().chain(&deleted).chain(&load_balancer).all(Option::is_some);

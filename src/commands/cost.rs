@@ -19,7 +19,8 @@ pub async fn run(subject: Subject<'_>, console: Console) -> Result<Exit, Failure
     if let (Err(error), false) = (&invoice, lacks_scope) {
         console.warn(&format!("deleted droplets are missing, because the invoice cannot be read: {}", error.explain()));
     }
-    let bill = Bill::new(&observation, subject.spec(), invoice.as_deref().ok());
+    let created_at = |id: &_| subject.client().load_balancer_created_at(id);
+    let bill = Bill::calculate(&observation, subject.spec(), invoice.as_deref().ok(), created_at);
     // Nothing tells which group a deleted droplet was in.
     let bill = if is_watched { Bill { deleted_droplets: None, is_complete: false, ..bill } } else { bill };
     let text = || {

@@ -393,6 +393,10 @@ impl Cloud for SimulatedCloud {
         self.call("GET", path, |world| Ok(to_series(world.balancer_series(&id.0, series, start, end)))).await
     }
 
+    fn load_balancer_created_at(&self, id: &LoadBalancerId) -> Option<jiff::Timestamp> {
+        self.world.with(|world| jiff::Timestamp::from_millisecond(world.balancer(&id.0).ok()?.created_at_ms).ok())
+    }
+
     fn hooks(&self) -> Arc<dyn Hooks> {
         Arc::clone(&self.hooks)
     }

@@ -373,7 +373,9 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
     }
 
     fn update_bill(&mut self) {
-        let bill = |seen: &Arc<Observation>| Bill::new(seen, &self.state.spec, self.invoice.0.as_deref());
+        let created_at = |id: &_| self.shared.cloud.load_balancer_created_at(id);
+        let bill =
+            |seen: &Arc<Observation>| Bill::calculate(seen, &self.state.spec, self.invoice.0.as_deref(), created_at);
         self.state.bill = self.state.observation.as_ref().map(bill);
         self.needs_publish = true;
     }

@@ -181,3 +181,24 @@ fn a_pool_without_droplets_is_listed_and_a_deleted_one_hides_no_other() {
     let (code, text) = account.run("status --cluster empty");
     assert!(code == 0 && text.contains("Autoscale Pool, 1 to 3 droplets"), "{text}");
 }
+
+/// Returns the bill with this invoice, for a load balancer with this `created_at`.
+fn bill(created_at: Value, invoice: Value) -> Value {
+    let account = OddAccount::new(move |path, body| {
+        items(body, "load_balancers").into_iter().for_each(|balancer| balancer["created_at"] = created_at.clone());
+        if path.contains("invoices") {
+            *body = json!({ "invoice_items": invoice });
+        }
+    });
+    let (code, bill, err) = run(&account.server.address, &["cost"]);
+    assert_eq!((code, err.as_str()), (0, ""));
+    bill
+}
+
+#[test]
+fn a_load_balancer_costs_from_its_creation() {
+    let new = bill(json!(jiff::Timestamp::now() - std::time::Duration::from_secs(60)), json!([]));
+    assert!(new["load_balancer"]["so_far"].as_f64().unwrap() < 0.01 && new["is_complete"] == true, "{new}");
+    let unknown = bill(Value::Null, json!([]));
+    assert_eq!((&unknown["load_balancer"], &unknown["is_complete"]), (&Value::Null, &json!(false)));
+}

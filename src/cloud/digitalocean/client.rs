@@ -1,9 +1,11 @@
 //! The calls of [`Cloud`] as requests to the API.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use futures::future;
+use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -29,12 +31,14 @@ const BALANCERS_PER_PAGE: u32 = 50;
 #[derive(Clone)]
 pub struct Client {
     pub(super) connection: Connection,
+    /// The creation times of the load balancers that were read.
+    balancer_times: Arc<Mutex<BTreeMap<LoadBalancerId, Timestamp>>>,
 }
 
 impl Client {
     /// Creates a client without sending a request. Fails if the token has invalid characters.
     pub fn new(options: ClientOptions) -> Result<Self> {
-        Ok(Self { connection: Connection::new(options)? })
+        Ok(Self { connection: Connection::new(options)?, balancer_times: Arc::default() })
     }
 
     /// Returns the droplet actions among the account's last 200 actions. Deleted droplets are included. Needs the scope
@@ -96,6 +100,12 @@ impl Client {
         item.map_err(|message| self.connection.invalid_response(&request, status, &message))
     }
 
+    fn remember_time(&self, wire::DatedBalancer { balancer, created_at }: wire::DatedBalancer) -> LoadBalancer {
+        let mut times = self.balancer_times.lock().unwrap_or_else(PoisonError::into_inner);
+        times.extend(created_at.map(|at| (balancer.id.clone(), at)));
+        balancer
+    }
+
     async fn series(&self, request: ApiRequest, window: Window) -> Result<Vec<LabelledSeries>> {
         let request = request.with("start", window.start.as_second()).with("end", window.end.as_second());
         let (status, response) = self.connection.json(&request).await?;
@@ -144,7 +154,7 @@ impl fmt::Debug for Client {
 
 impl Cloud for Client {
     fn with_log(&self, recent: &RecentRequests) -> Self {
-        Self { connection: self.connection.clone().recording_to(recent) }
+        Self { connection: self.connection.clone().recording_to(recent), ..self.clone() }
     }
 
     async fn droplets(&self, tag: &str) -> Result<Vec<Droplet>> {
@@ -231,16 +241,22 @@ impl Cloud for Client {
 
     async fn load_balancers(&self) -> Result<Vec<LoadBalancer>> {
         let request = ApiRequest::get(&["load_balancers"], "load_balancer:read");
-        self.list::<wire::LoadBalancer, _>(request, "load_balancers", BALANCERS_PER_PAGE).await
+        let all = self.list::<wire::LoadBalancer, _>(request, "load_balancers", BALANCERS_PER_PAGE).await?;
+        Ok(all.into_iter().map(|balancer| self.remember_time(balancer)).collect())
     }
 
     async fn load_balancer(&self, id: &LoadBalancerId) -> Result<LoadBalancer> {
         let request = ApiRequest::get(&["load_balancers", &id.0], "load_balancer:read");
-        self.one::<wire::LoadBalancer, _>(request, "load_balancer").await
+        Ok(self.remember_time(self.one::<wire::LoadBalancer, _>(request, "load_balancer").await?))
+    }
+
+    fn load_balancer_created_at(&self, id: &LoadBalancerId) -> Option<Timestamp> {
+        self.balancer_times.lock().unwrap_or_else(PoisonError::into_inner).get(id).copied()
     }
 
     async fn create_load_balancer(&self, new: &NewLoadBalancer) -> Result<LoadBalancer> {
-        self.one::<wire::LoadBalancer, _>(ApiRequest::create_load_balancer(new), "load_balancer").await
+        let request = ApiRequest::create_load_balancer(new);
+        Ok(self.remember_time(self.one::<wire::LoadBalancer, _>(request, "load_balancer").await?))
     }
 
     async fn attach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()> {

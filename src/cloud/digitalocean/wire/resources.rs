@@ -14,6 +14,8 @@ pub struct LoadBalancer {
     name: String,
     status: String,
     #[serde(default, deserialize_with = "optional")]
+    created_at: Option<Timestamp>,
+    #[serde(default, deserialize_with = "optional")]
     ip: Option<String>,
     // A global load balancer has none.
     #[serde(default, deserialize_with = "optional")]
@@ -98,6 +100,20 @@ impl TryFrom<LoadBalancer> for cluster::LoadBalancer {
                 Box::new(cluster::HealthCheck { protocol, port, path })
             }),
         })
+    }
+}
+
+/// A load balancer with the time of its creation.
+pub struct DatedBalancer {
+    pub balancer: cluster::LoadBalancer,
+    pub created_at: Option<Timestamp>,
+}
+
+impl TryFrom<LoadBalancer> for DatedBalancer {
+    type Error = String;
+
+    fn try_from(wire: LoadBalancer) -> Result<Self, String> {
+        Ok(Self { created_at: wire.created_at, balancer: wire.try_into()? })
     }
 }
 
