@@ -79,7 +79,7 @@ struct Month<'a> {
 }
 
 impl Month<'_> {
-    /// Returns what a resource costs until now and until the end of the month. DigitalOcean never charges more than the monthly price.
+    /// Returns what a resource costs until now and until the end of the month.
     fn charge(
         &self,
         is_it: impl Fn(&InvoiceItem) -> bool,
@@ -90,8 +90,10 @@ impl Month<'_> {
         let billed: f64 = items().map(|(amount, _)| amount).sum();
         let from = items().map(|(_, until)| until).max().or(created_at)?.max(self.start);
         let hours = |until| elapsed(from, until).as_secs_f64() / 3600.0;
+        // The invoice rounds to cents.
+        let cap = price.cap().filter(|cap| billed <= cap + 0.01).unwrap_or(f64::INFINITY);
         let [so_far, forecast] =
-            [self.now, self.end].map(|until| (billed + price.hourly * hours(until)).min(price.monthly).max(billed));
+            [self.now, self.end].map(|until| (billed + price.hourly * hours(until)).min(cap).max(billed));
         Some(BillPart { so_far, forecast })
     }
 }
@@ -183,6 +185,18 @@ mod tests {
         assert_eq!(bill.month.to_string(), "2026-11-01");
         // 360 hours for $0.01786 each. At most 672 hours are charged.
         assert_eq!(rounded(bill), (6.43, 18.43, false));
+    }
+
+    #[test]
+    fn a_size_may_have_no_monthly_cap() {
+        let mut observation = observation("2026-12-16T00:00:00Z");
+        observation.members.truncate(1);
+        let until = Some(observation.at);
+        let droplet = Some(DropletId(1));
+        let beyond = [InvoiceItem { droplet, uuid: None, description: String::new(), amount: Some(20.0), until }];
+        assert_eq!(rounded(Bill::new(&observation, &spec(), Some(&beyond))), (20.0, 26.86, true));
+        observation.members[0].droplet.size.price = Some(Price { hourly: 1.0, monthly: 730.0 });
+        assert_eq!(rounded(Bill::new(&observation, &spec(), None)), (360.0, 744.0, false));
     }
 
     #[test]

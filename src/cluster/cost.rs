@@ -7,8 +7,16 @@ use serde::Serialize;
 pub struct Price {
     /// Dollars per hour.
     pub hourly: f64,
-    /// Dollars per month. DigitalOcean never charges more than this.
+    /// Dollars per month. For most sizes, DigitalOcean never charges more than this.
     pub monthly: f64,
+}
+
+impl Price {
+    /// Returns the most that a month can cost. Only the price of 672 hours is known to be such a cap, not that of an average month.
+    pub(crate) fn cap(self) -> Option<f64> {
+        // Hourly prices are rounded.
+        (self.monthly < self.hourly * 700.0).then_some(self.monthly)
+    }
 }
 
 /// The cost of several droplets, in US dollars.

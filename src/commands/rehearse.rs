@@ -89,7 +89,8 @@ fn preview(evaluation: &Evaluation, session: &Session, style: Style) -> Result<P
     let mut plan = Change::Up(1).plan(observation, spec, &evaluation.policy, CONFIRMED)?;
     plan.requests
         .extend(observation.require_intake(spec).into_iter().flat_map(|intake| removal_requests("<clone>", intake)));
-    let price = |price: Price| format!("That costs about ${:.2}, the price of an hour.", price.hourly.max(0.01));
+    let price =
+        |price: Price| format!("That costs about ${:.2} an hour, billed by the second.", price.hourly.max(0.01));
     let price = observation.clone_price(spec).map_or_else(|| "Its price is unknown.".to_owned(), price);
     let preview = Preview::new(&plan, style);
     Ok(Preview { text: format!("{}As soon as it is healthy, it is removed again. {price}\n", preview.text), ..preview })
