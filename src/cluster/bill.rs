@@ -138,17 +138,17 @@ impl Bill {
 }
 
 impl Month<'_> {
-    /// Returns what the clones cost that no longer exist. Only their names are left.
+    /// Returns what the clones cost that no longer exist. Only their names are left, and an item without any ID may be one.
     fn deleted(&self, observation: &Observation, spec: &ClusterSpec) -> Vec<Option<BillPart>> {
         let is_deleted = |item: &&InvoiceItem| {
             let name = item.description.split(' ').next().unwrap_or_default();
             clone_number(&spec.clone_prefix, name).is_some()
-                && item.droplet.is_some_and(|id| observation.member(id).is_none())
+                && item.droplet.map_or(item.uuid.is_none(), |id| observation.member(id).is_none())
         };
         self.invoice
             .iter()
             .filter(is_deleted)
-            .map(|item| item.amount.map(|so_far| BillPart { so_far, forecast: so_far }))
+            .map(|item| item.droplet.and(item.amount).map(|so_far| BillPart { so_far, forecast: so_far }))
             .collect()
     }
 }

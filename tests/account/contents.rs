@@ -202,3 +202,18 @@ fn a_load_balancer_costs_from_its_creation() {
     let unknown = bill(Value::Null, json!([]));
     assert_eq!((&unknown["load_balancer"], &unknown["is_complete"]), (&Value::Null, &json!(false)));
 }
+
+#[test]
+fn an_invoice_item_may_have_any_id() {
+    let item = |product: &str, id: &str, description: &str| json!({ "product": product, "resource_id": id, "description": description, "amount": "2.00" });
+    let mut invoice = vec![
+        item("Taxes", "", "VAT"),
+        item("Spaces", "my-bucket", "Spaces"),
+        item("GPU Droplets", "7", "web007 (gpu-h100x1-80gb)"),
+        item("Droplet Snapshots", "8", "web008 (nyc3) 2 GB"),
+    ];
+    let known = bill(json!("2026-01-01T00:00:00Z"), json!(invoice));
+    assert_eq!((&known["deleted_droplets"]["so_far"], &known["is_complete"]), (&json!(2.0), &json!(true)));
+    invoice.push(item("Droplets", "", "web009 (s-1vcpu-2gb)"));
+    assert_eq!(bill(json!("2026-01-01T00:00:00Z"), json!(invoice))["is_complete"], false);
+}

@@ -259,8 +259,9 @@ impl TryFrom<Tag> for TagSummary {
 pub struct InvoiceItem {
     #[serde(default, deserialize_with = "optional")]
     product: String,
-    #[serde(default, deserialize_with = "optional_integer")]
-    resource_id: Option<u64>,
+    /// Any string, also an empty one.
+    #[serde(default)]
+    resource_id: Value,
     #[serde(default, deserialize_with = "optional")]
     resource_uuid: Option<String>,
     #[serde(default, deserialize_with = "optional")]
@@ -276,11 +277,13 @@ impl TryFrom<InvoiceItem> for cluster::InvoiceItem {
     type Error = String;
 
     fn try_from(wire: InvoiceItem) -> Result<Self, String> {
-        // Load balancers have an id of their own kind.
-        let droplet = wire.resource_id.filter(|_| wire.product.starts_with("Droplet")).map(DropletId);
+        // Other products, such as "Droplet Snapshots", have ids of their own kind.
+        let is_droplet = wire.product.trim_end_matches('s').ends_with("Droplet");
+        let uuids = wire.resource_uuid.as_deref().into_iter().chain(wire.resource_id.as_str());
+        let uuid = uuids.filter(|_| !is_droplet).find(|uuid| !uuid.is_empty()).map(str::to_owned);
         Ok(Self {
-            droplet,
-            uuid: wire.resource_uuid,
+            droplet: to_integer(&wire.resource_id).filter(|_| is_droplet).map(DropletId),
+            uuid,
             description: wire.description,
             amount: to_number(&wire.amount).filter(|amount| amount.is_finite()),
             until: wire.end_time,
