@@ -182,6 +182,12 @@ pub trait Cloud: Send + Sync + 'static {
     /// Returns the account's id and limits.
     fn account(&self) -> impl Future<Output = Result<Account>> + Send;
 
+    /// Returns the name of the token's team, if it has one.
+    #[doc(hidden)]
+    fn team_name(&self) -> impl Future<Output = Result<Option<String>>> + Send {
+        async { Ok(None) }
+    }
+
     /// Returns a metric of a droplet. It is empty if the droplet is new or has no metrics agent.
     fn droplet_series(
         &self,

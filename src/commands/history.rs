@@ -197,6 +197,7 @@ async fn read_cloud(
     console: Console,
 ) -> Result<CloudHistory, Failure> {
     let token = config::token(&global.flags, environment)?;
+    token.warnings.iter().for_each(|warning| console.warn(warning));
     let client = Arc::new(Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?);
     let spec = &config.cluster().spec;
     let actions = async {

@@ -1,5 +1,6 @@
 //! Starts the terminal interface. It runs on the main thread, and the worker on another one.
 
+use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::sync::Arc;
@@ -72,6 +73,7 @@ fn watch_account(
     let options = with_config(&account.config, options(global, Some(&account.config), environment, console)?);
     let command_flags = ClusterFlags::with_cluster(global, None).to_string();
     let handle = start(&runtime, Arc::clone(&account.client), setup);
+    repeat_warnings(&handle, &account.config, global, environment);
     show(runtime, &handle, watch::channel(Options { cluster, first_page, command_flags, ..options }).1)
 }
 
@@ -105,9 +107,20 @@ fn show_clusters(
         watch::channel(Options { cluster: config.selected(), shows_clusters, first_page, command_flags, ..options });
     let runtime = runtime()?;
     let handle = start(&runtime, Arc::clone(&session.client), setup);
+    repeat_warnings(&handle, config, global, environment);
     let flags = Flags { any_cluster: true, ..global.flags.clone() };
     runtime.spawn(follow_configuration(config.clone(), flags, environment.clone(), handle.commands.clone(), options));
     show(runtime, &handle, shown)
+}
+
+/// Shows the warnings about which account is used on its page and in the selected cluster. The interface covers what was printed.
+fn repeat_warnings(handle: &Handle, config: &Config, global: &Global, environment: &Environment) {
+    for problem in config::team_warning(&global.flags, environment).into_iter() {
+        for cluster in BTreeSet::from([config.selected(), config.clusters.len()]) {
+            // The queue is still empty.
+            let _ = handle.commands.try_send(Command::ReportConfiguration { cluster, problem: problem.clone() });
+        }
+    }
 }
 
 /// Applies changes of the configuration file while the interface is open.

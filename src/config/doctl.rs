@@ -11,7 +11,7 @@ use super::file::read_text;
 use super::load::MAX_FILE_BYTES;
 use crate::suggest::did_you_mean;
 
-const DEFAULT_CONTEXT: &str = "default";
+pub const DEFAULT_CONTEXT: &str = "default";
 
 /// The part of doctl's `config.yaml` that holds tokens. It has no `Debug`, which would reveal them.
 #[derive(Default)]

@@ -76,6 +76,11 @@ impl Environment {
         self.variables.get(name).map(|value| unquote(value.trim()).trim()).filter(|value| !value.is_empty())
     }
 
+    /// Returns true if a variable is set, but has no value.
+    pub(super) fn is_empty(&self, name: &str) -> bool {
+        self.variables.contains_key(name) && self.variable(name).is_none()
+    }
+
     /// Returns the home folder.
     #[must_use]
     pub fn home(&self) -> Option<&Path> {

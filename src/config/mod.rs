@@ -48,4 +48,5 @@ pub use notify::{Notify, NotifyEvent, Receiver, SecretUrl};
 pub use permissions::warn_if_readable;
 pub use problem::{ConfigError, ConfigErrors, Origin, Place};
 pub use renamed::current_value;
+pub(crate) use token::team_warning;
 pub use token::{Token, TokenError, token};

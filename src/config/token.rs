@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use secrecy::{ExposeSecret, SecretString};
+use shell_words::quote;
 
 use super::doctl;
 use super::env_file::{parse_env_file, unquote};
@@ -23,7 +24,7 @@ pub struct Token {
     pub origin: String,
     /// The doctl context that it belongs to, if any.
     pub context: Option<String>,
-    /// Security problems, such as a file that other users can read.
+    /// Problems, such as a file that other users can read, or another token that is not used.
     pub warnings: Vec<String>,
 }
 
@@ -60,6 +61,47 @@ pub enum TokenError {
 
 /// Finds the token: in `--token-file`, doctl's `--context`, the environment or doctl's current context, in this order.
 pub fn token(flags: &Flags, environment: &Environment) -> Result<Token, TokenError> {
+    let mut token = find(flags, environment)?;
+    token.warnings.extend(team_warning(flags, environment));
+    Ok(token)
+}
+
+/// Says which token is used, if the environment also points to another one. That may belong to another team.
+pub(crate) fn team_warning(flags: &Flags, environment: &Environment) -> Option<String> {
+    if flags.token_file.is_some() || flags.context.is_some() {
+        return None;
+    }
+    let context = doctl::find(environment, None).ok().flatten();
+    let mut set = TOKEN_VARIABLES.into_iter().filter_map(|name| Some((name, extract(environment.variable(name)?))));
+    let Some((name, secret)) = set.next() else {
+        let empty = TOKEN_VARIABLES.into_iter().find(|name| environment.is_empty(name))?;
+        return Some(format!(
+            "{empty} is set but empty, so the token of the doctl context {:?} is used",
+            context?.context
+        ));
+    };
+    let is_requested = environment.variable("DIGITALOCEAN_CONTEXT").is_some();
+    let other = match context {
+        // In its default context, doctl also prefers the variable.
+        Some(doctl::DoctlToken { context, secret: other, .. })
+            if other.expose_secret() != secret && (is_requested || context != doctl::DEFAULT_CONTEXT) =>
+        {
+            format!(
+                "not that of the doctl context {context:?}. For the team of that context, pass --context {}",
+                quote(&context)
+            )
+        }
+        None if is_requested => "and ignoring DIGITALOCEAN_CONTEXT".to_owned(),
+        // `API_TOKEN` may be meant for another program.
+        _ => format!(
+            "not the different one in {}",
+            set.find(|(name, other)| *name != "API_TOKEN" && *other != secret)?.0
+        ),
+    };
+    Some(format!("using the token in {name}, {other}"))
+}
+
+fn find(flags: &Flags, environment: &Environment) -> Result<Token, TokenError> {
     if let Some(path) = &flags.token_file {
         let unreadable = |error| TokenError::Unreadable { path: path.clone(), error };
         let text = read_text(path, MAX_TOKEN_BYTES).map_err(unreadable)?;

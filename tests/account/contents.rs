@@ -217,3 +217,20 @@ fn an_invoice_item_may_have_any_id() {
     invoice.push(item("Droplets", "", "web009 (s-1vcpu-2gb)"));
     assert_eq!(bill(json!("2026-01-01T00:00:00Z"), json!(invoice))["is_complete"], false);
 }
+
+#[test]
+fn the_page_names_its_team_and_a_context_that_is_not_used() {
+    let account = OddAccount::new(|_, _| {});
+    let folder = account.home.path().join(".config/doctl");
+    std::fs::create_dir_all(&folder).unwrap();
+    std::fs::write(folder.join("config.yaml"), "auth-contexts:\n  staging: other\n").unwrap();
+    let warning = "using the token in DIGITALOCEAN_ACCESS_TOKEN, not that of the doctl context \"staging\"";
+    let mut page = in_terminal(account.command("").env("DIGITALOCEAN_CONTEXT", "staging"));
+    page.expect("My Team: 2 droplets");
+    page.expect(&warning[1..]);
+    for arguments in ["status --cluster lb", INIT] {
+        let output = account.command(arguments).env("DIGITALOCEAN_CONTEXT", "staging").output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stderr).contains(warning), "{output:?}");
+    }
+    assert!(account.server.asked().iter().all(|asked| asked.headers.contains("bearer secret")));
+}

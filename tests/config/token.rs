@@ -197,3 +197,28 @@ fn a_token_file_that_other_users_can_read_causes_a_warning() {
         assert!(warnings(mode)[0].contains("chmod 600"), "{mode:o}");
     }
 }
+
+#[test]
+fn a_token_that_may_be_of_another_team_than_intended_gets_a_warning() {
+    let home = tempfile::tempdir().unwrap();
+    let path = home.path().join(".config/doctl/config.yaml");
+    let warnings = |variables: &[(&str, &str)]| {
+        let warnings = token(&Flags::default(), &Environment::new(home.path(), variables.to_vec())).unwrap().warnings;
+        assert!(!warnings.concat().contains("dop_v1"), "{warnings:?}");
+        warnings.concat()
+    };
+    write(&path, DOCTL);
+    let own = ("DIGITALOCEAN_TOKEN", "dop_v1_own");
+    for (variables, expected) in [
+        (&[own, ("DIGITALOCEAN_CONTEXT", "work")][..], "not that of the doctl context \"work\""),
+        (&[own, ("DIGITALOCEAN_CONTEXT", "dop_v1_misplaced")], "and ignoring DIGITALOCEAN_CONTEXT"),
+        (&[own, ("DIGITALOCEAN_ACCESS_TOKEN", "dop_v1_first")], "not the different one in DIGITALOCEAN_TOKEN"),
+        (&[("DIGITALOCEAN_TOKEN", " ")], "DIGITALOCEAN_TOKEN is set but empty"),
+    ] {
+        assert!(warnings(variables).contains(expected), "{variables:?}: {}", warnings(variables));
+    }
+    assert_eq!(warnings(&[own]), "");
+    assert_eq!(warnings(&[("API_TOKEN", "dop_v1_work"), ("DIGITALOCEAN_CONTEXT", "work")]), "");
+    write(&path, &DOCTL.replace("context: default", "context: work"));
+    assert!(warnings(&[own]).contains("--context work"), "after `doctl auth switch`");
+}

@@ -340,6 +340,11 @@ impl Cloud for Client {
         self.one::<wire::Account, _>(ApiRequest::get(&["account"], "account:read"), "account").await
     }
 
+    async fn team_name(&self) -> Result<Option<String>> {
+        let (_, response) = self.connection.json(&ApiRequest::get(&["account"], "account:read")).await?;
+        Ok(response["account"]["team"]["name"].as_str().filter(|name| !name.is_empty()).map(str::to_owned))
+    }
+
     async fn droplet_series(
         &self,
         id: DropletId,

@@ -4,13 +4,15 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
 use crate::cluster::{DropletId, Group, LoadBalancer, Manager};
+use crate::text::capitalize;
 use crate::tui::view::Context;
 
-/// Returns why something is missing or late.
+/// Returns why something is missing, late or unexpected.
 #[must_use]
 pub fn notes(context: &Context) -> Vec<Line<'static>> {
     let Some(account) = &context.state.account else { return Vec::new() };
-    let gaps = account.gaps.iter().map(|gap| Line::styled(gap.to_string(), context.theme().warning));
+    let gaps = account.warnings.iter().map(|text| capitalize(text)).chain(account.gaps.iter().map(ToString::to_string));
+    let gaps = gaps.map(|text| Line::styled(text, context.theme().warning));
     let slow = "Some metrics wait, to leave API requests for other programs";
     gaps.chain(account.is_throttled.then(|| Line::styled(slow, context.theme().label))).collect()
 }

@@ -30,6 +30,7 @@ const TICK: Duration = Duration::from_secs(1);
 
 enum AccountJob {
     Listed(Result<(Resources, Vec<Gap>), CloudError>),
+    ReadTeam(Option<String>),
     Measured(MetricResponses),
     Estimated(GroupId, Result<Savings, NoEstimate>),
     ReadPoolHistory(usize, Result<Vec<PoolEvent>, CloudError>),
@@ -165,6 +166,10 @@ impl<C: Cloud> AccountTask<C> {
                 let detail = self.details.inspect(droplet);
                 self.show_detail(detail);
             }
+            Command::ReportConfiguration { cluster, problem } if own(cluster).is_some() => {
+                self.state.warnings.push(problem);
+                self.needs_publish = true;
+            }
             _ => {}
         }
     }
@@ -188,6 +193,7 @@ impl<C: Cloud> AccountTask<C> {
                     cluster.connection = ConnectionState::failing(&error, &retry, now);
                 }
             }
+            AccountJob::ReadTeam(team) => self.state.team = team,
             AccountJob::Measured(responses) => {
                 self.metrics.store(responses, &self.state.resources, self.range);
                 self.next_batch = Some(Instant::now() + TICK);

@@ -27,6 +27,11 @@ impl<C: Cloud> AccountTask<C> {
         let is_due = |at: &mut Instant| *at <= Instant::now();
         if self.next_listing.take_if(is_due).is_some() {
             let (cloud, previous) = (Arc::clone(&self.cloud), Arc::clone(&self.state.resources));
+            if previous.at == jiff::Timestamp::default() {
+                // Watching does not require the scope `account:read`.
+                let cloud = Arc::clone(&cloud);
+                self.jobs.spawn(async move { AccountJob::ReadTeam(cloud.team_name().await.unwrap_or_default()) });
+            }
             self.jobs.spawn(async move { AccountJob::Listed(read_account(&*cloud, &previous).await) });
         }
         if self.state.watched[focus].connection != ConnectionState::Live {

@@ -34,6 +34,10 @@ pub struct AccountState {
     pub savings: BTreeMap<GroupId, Arc<Result<Savings, NoEstimate>>>,
     /// Whether metrics wait, to leave requests to other programs.
     pub is_throttled: bool,
+    /// The name of the team, if the token may read it.
+    pub(crate) team: Option<String>,
+    /// Reasons why this may not be the account that the user expects.
+    pub(crate) warnings: Vec<String>,
 }
 
 impl AccountState {
@@ -41,7 +45,8 @@ impl AccountState {
         let resources = Arc::<Resources>::default();
         let groups = [resources.group(&GroupId::Account)].into_iter().chain(setup.group.clone());
         let watched = groups.map(|group| watch(group, &setup.timing, range)).collect();
-        Self { watched, listed: Vec::new(), resources, gaps: Vec::new(), savings: BTreeMap::new(), is_throttled: false }
+        let (listed, gaps, savings, team, warnings) = Default::default();
+        Self { watched, listed, resources, gaps, savings, is_throttled: false, team, warnings }
     }
 
     /// Returns true if the token may not read metrics.

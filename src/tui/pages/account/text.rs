@@ -36,7 +36,8 @@ pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
                 let cost = Cost::sum(balancers.iter().map(LoadBalancer::price));
                 text = format!("{text}, and {} for {}/mo", plural(balancers.len(), "load balancer"), monthly(&cost));
             }
-            lines.push(text.into());
+            let team = account.team.iter().flat_map(|team| [fit(team, 30).bold(), ": ".into()]);
+            lines.push(team.chain([text.into()]).collect());
         }
         None if lines.is_empty() => lines.push(Line::styled("Reading the account …", theme.label)),
         None => {}
