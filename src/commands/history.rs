@@ -196,6 +196,7 @@ async fn read_cloud(
     environment: &Environment,
     console: Console,
 ) -> Result<CloudHistory, Failure> {
+    config.warnings.iter().for_each(|warning| console.warn(warning));
     let token = config::token(&global.flags, environment)?;
     token.warnings.iter().for_each(|warning| console.warn(warning));
     let client = Arc::new(Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?);

@@ -115,7 +115,8 @@ fn show_clusters(
 
 /// Shows the warnings about which account is used on its page and in the selected cluster. The interface covers what was printed.
 fn repeat_warnings(handle: &Handle, config: &Config, global: &Global, environment: &Environment) {
-    for problem in config::team_warning(&global.flags, environment).into_iter() {
+    let address = config::api_url_warning(config, &global.flags, environment);
+    for problem in address.into_iter().chain(config::team_warning(&global.flags, environment)) {
         for cluster in BTreeSet::from([config.selected(), config.clusters.len()]) {
             // The queue is still empty.
             let _ = handle.commands.try_send(Command::ReportConfiguration { cluster, problem: problem.clone() });

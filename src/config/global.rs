@@ -2,6 +2,7 @@
 
 use toml::{Table, Value};
 
+use super::environment::Environment;
 use super::field::{Field, Section, flag, is_name, keys, list, name_or_id, one_of, parsed, text};
 use super::flags::Flags;
 use super::input::Input;
@@ -13,6 +14,8 @@ use crate::column::Column;
 use crate::keymap::{KeyOverride, Keymap};
 use crate::ssh::{AddressChoice, Ssh};
 use crate::suggest::did_you_mean;
+
+const API_URL_VARIABLE: &str = "DIGITALOCEAN_API_URL";
 
 static TOP: Section =
     Section { name: "", in_cluster: false, doc: "Settings at the top of the file, before the first table." };
@@ -47,6 +50,13 @@ fn api_url() -> Field<ApiUrl> {
     Field { parse: Box::new(move |value| parse(value).inspect_err(|_| hide(value))), ..field }
 }
 
+/// Warns if an empty variable leads to the real API. A script that failed to fill it in probably meant a simulator.
+pub(crate) fn api_url_warning(config: &Config, flags: &Flags, environment: &Environment) -> Option<String> {
+    let is_real = flags.api_url.is_none() && config.api_url == ApiUrl::default();
+    (is_real && environment.is_empty(API_URL_VARIABLE))
+        .then(|| format!("{API_URL_VARIABLE} is set but empty, so the real API at {} is used", config.api_url))
+}
+
 /// Returns a configuration without clusters.
 pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> Config {
     Config {
@@ -54,7 +64,7 @@ pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> Config {
             &TOP,
             api_url()
                 .default(ApiUrl::default().to_string())
-                .variable("DIGITALOCEAN_API_URL")
+                .variable(API_URL_VARIABLE)
                 .flag("--api-url", flags.api_url.clone()),
             "The address of the API. `--api-url` overrides it.",
         ),

@@ -10,7 +10,7 @@ use super::environment::Environment;
 use super::field::FieldInfo;
 use super::file::{SourceFile, read_text};
 use super::flags::Flags;
-use super::global::{read_default_cluster, read_global, read_keymap};
+use super::global::{api_url_warning, read_default_cluster, read_global, read_keymap};
 use super::input::{Input, Setting};
 use super::notify::Notify;
 use super::problem::{ConfigError, ConfigErrors, Origin};
@@ -153,6 +153,7 @@ fn read(
     structure::check(&mut input, root.get_ref());
     let default_cluster = read_default_cluster(&mut input, flags);
     let mut config = read_global(&mut input, flags);
+    input.warnings.extend(api_url_warning(&config, flags, environment));
     config.keymap = read_keymap(&mut input);
     let tables = cluster_tables(&file, root.get_ref(), environment);
     if tables.is_empty() && needs_cluster && input.problems.is_empty() && syntax_errors.is_empty() {

@@ -39,6 +39,7 @@ pub use example::{example_file, key_or_list};
 pub use field::{Fallback, FieldInfo, Section};
 pub use file::read_text;
 pub use flags::Flags;
+pub(crate) use global::api_url_warning;
 pub use input::Setting;
 pub(crate) use load::load_without_cluster;
 pub use load::{Config, fields, load, load_existing, parse_str};

@@ -222,3 +222,25 @@ fn a_token_that_may_be_of_another_team_than_intended_gets_a_warning() {
     write(&path, &DOCTL.replace("context: default", "context: work"));
     assert!(warnings(&[own]).contains("--context work"), "after `doctl auth switch`");
 }
+
+#[test]
+fn an_empty_api_address_gets_a_warning_if_the_real_api_takes_its_place() {
+    let home = tempfile::tempdir().unwrap();
+    let load = |api_url: Option<&str>, variable| {
+        let environment = Environment::new(home.path(), [("DIGITALOCEAN_API_URL", variable)]);
+        let flags = Flags { api_url: api_url.map(str::to_owned), ..Flags::default() };
+        dropscale::config::load_existing(&flags, &environment).map(|config| config.warnings)
+    };
+    for empty in ["", " ", "\"\""] {
+        let warnings = load(None, empty).unwrap().concat();
+        assert!(warnings.contains("DIGITALOCEAN_API_URL is set but empty") && warnings.contains("the real API"));
+        assert!(load(Some("http://localhost:1"), empty).unwrap().is_empty());
+    }
+    assert!(load(Some(""), "").is_err() && dropscale::config::parse_str("api_url = ''", "config.toml").is_err());
+    // Without a token, no request can be sent.
+    for arguments in [&["init", "--yes"][..], &["history"]] {
+        let output = program(home.path(), "", arguments).env_remove("API_TOKEN").output().unwrap();
+        let err = String::from_utf8(output.stderr).unwrap();
+        assert!(err.contains("is set but empty") && err.contains("no API token found"), "{err}");
+    }
+}

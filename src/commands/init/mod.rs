@@ -120,6 +120,7 @@ pub async fn run(
         return write_template(&path, console);
     }
     let existing = config::load_existing(&global.flags, environment)?;
+    existing.warnings.iter().for_each(|warning| console.warn(warning));
     let choices = Choices::new(args, global)?;
     let (token, is_from_file) = find_token(&choices, global, environment)?;
     token.warnings.iter().for_each(|warning| console.warn(warning));
