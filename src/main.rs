@@ -2,10 +2,9 @@
 
 use std::process::ExitCode;
 
-use clap::Parser;
-use dropscale::commands::{self, Cli};
+use dropscale::commands;
 
 fn main() -> ExitCode {
     commands::complete();
-    commands::run(&Cli::parse()).into()
+    commands::run_process().into()
 }

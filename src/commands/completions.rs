@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use clap::{CommandFactory, FromArgMatches};
+use clap::FromArgMatches;
 use clap_complete::env::Shells;
 use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell};
 use tokio::time::timeout;
@@ -12,7 +12,7 @@ use super::find::UNHEALTHY;
 use crate::cloud::Cloud;
 use crate::cloud::digitalocean::{Client, ClientOptions};
 use crate::cluster::Role;
-use crate::commands::Cli;
+use crate::commands::line;
 use crate::config::{self, Environment, Flags};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
@@ -49,7 +49,7 @@ pub fn complete() {
         command.mut_arg("on", |arg| arg.add(ArgValueCandidates::new(words)))
     };
     let command = || {
-        Cli::command()
+        line::command()
             .mut_arg("cluster", |arg| arg.add(ArgValueCandidates::new(clusters)))
             .mut_subcommand("down", |down| down.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(clones))))
             .mut_subcommand("adopt", |adopt| adopt.mut_arg("names", |arg| arg.add(ArgValueCandidates::new(guests))))
@@ -63,7 +63,7 @@ pub fn complete() {
 /// Returns the flags on the command line that is being completed.
 fn flags() -> Flags {
     let words = std::env::args_os().skip_while(|word| word != "--").skip(1);
-    let matches = Cli::command().ignore_errors(true).try_get_matches_from(words);
+    let matches = line::command().ignore_errors(true).try_get_matches_from(words);
     matches.and_then(|matches| Flags::from_arg_matches(&matches)).unwrap_or_default()
 }
 

@@ -40,7 +40,7 @@ pub struct DoctorArgs {
 /// Runs the command.
 pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     if args.rehearse {
-        return Box::pin(rehearse::run(args.yes, session, console)).await;
+        return Box::pin(rehearse::run(args.yes, None, session, console)).await;
     }
     let mut controller = session.controller();
     // Only the metrics of the policy matter here, and those that can be a problem.

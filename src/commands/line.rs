@@ -1,17 +1,22 @@
 //! The command line: the list of commands. The arguments of each one are beside its code.
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 
 use super::{
     AdoptArgs, AttachArgs, AutoArgs, BacktestArgs, DemoArgs, DeployArgs, DoctorArgs, DownArgs, DropletArgs, Global,
     HistoryArgs, InitArgs, LimitsArgs, LogsArgs, PauseArgs, RunArgs, ScaleArgs, SimulateArgs, SshArgs, StatusArgs,
-    TopArgs, UnlockArgs, UpArgs, help,
+    TopArgs, UnlockArgs, UpArgs, help, report,
 };
 
 /// These commands change something without asking. Scripts pass `--yes` to them all the same.
 fn accept_yes(command: clap::Command) -> clap::Command {
     let yes = clap::Arg::new("yes").short('y').long("yes").action(clap::ArgAction::SetTrue).hide(true);
     if ["auto", "limits", "pause", "resume", "run"].contains(&command.get_name()) { command.arg(yes) } else { command }
+}
+
+/// Returns the program's command line. [`Cli`] rejects the flags that are added here, since it would lose them.
+pub fn command() -> clap::Command {
+    Cli::command().mut_subcommand("doctor", report::add_flag)
 }
 
 fn commands() -> clap::Command {
@@ -101,14 +106,12 @@ pub enum CliCommand {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
     use crate::commands::DropletCount;
 
     #[test]
     fn the_command_line_is_consistent() {
-        Cli::command().debug_assert();
+        command().debug_assert();
     }
 
     #[test]

@@ -1,11 +1,10 @@
 //! `man`: prints one manual page with everything that a user needs without the other documentation.
 
-use clap::CommandFactory;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
 
 use super::help::command_names;
-use crate::commands::{Cli, EXAMPLES, EXIT_CODES};
+use crate::commands::{EXAMPLES, EXIT_CODES, line};
 use crate::config::fields;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
@@ -28,7 +27,7 @@ const FILES: [(&str, &str); 3] = [
 
 /// Prints the manual page.
 pub fn run(console: Console) -> Result<Exit, Failure> {
-    let man = Man::new(Cli::command());
+    let man = Man::new(line::command());
     let mut page = Vec::new();
     man.render_title(&mut page)?;
     man.render_name_section(&mut page)?;
@@ -41,7 +40,7 @@ pub fn run(console: Console) -> Result<Exit, Failure> {
     man.render_options_section(&mut page)?;
     let mut roff = Roff::new();
     roff.control("SH", ["COMMANDS"]);
-    let program = Cli::command();
+    let program = line::command();
     for command in command_names().filter_map(|name| program.find_subcommand(name)) {
         let name = format!("dropscale {}", command.get_name());
         let help = command.clone().bin_name(&name).disable_help_flag(true).term_width(72).render_help();

@@ -21,6 +21,7 @@ mod logs;
 mod man;
 mod pause;
 mod rehearse;
+mod report;
 mod rolling;
 mod run;
 mod scale;
@@ -33,8 +34,11 @@ mod top;
 mod unlock;
 mod wait;
 
+use std::path::Path;
+
 pub use adopt::AdoptArgs;
 pub use backtest::BacktestArgs;
+use clap::FromArgMatches;
 pub use completions::complete;
 pub use demo::DemoArgs;
 pub use deploy::DeployArgs;
@@ -70,12 +74,25 @@ pub use crate::service::AutoArgs;
 /// Runs the command of a command line. Returns its exit code.
 #[must_use]
 pub fn run(cli: &Cli) -> Exit {
+    run_with_report(cli, None)
+}
+
+/// Runs the command line of this process, which has flags that [`Cli`] has no field for.
+#[doc(hidden)]
+#[must_use]
+pub fn run_process() -> Exit {
+    let matches = line::command().get_matches();
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut line::command()).exit());
+    run_with_report(&cli, report::path(&matches))
+}
+
+fn run_with_report(cli: &Cli, report: Option<&Path>) -> Exit {
     let environment = Environment::current();
     let mut console = Console::new(&cli.global, &environment);
     if matches!(&cli.command, Some(CliCommand::Auto(args)) if args.watch) {
         console = console.non_blocking();
     }
-    let exit = run_logged(cli, &environment, console).unwrap_or_else(|failure| {
+    let exit = run_logged(cli, report, &environment, console).unwrap_or_else(|failure| {
         let flags = ClusterFlags::with_cluster(&cli.global, cli.global.flags.cluster.clone());
         let message = failure.message.map(|message| flags.complete(&message));
         console.fail(&Failure { message, ..failure })
@@ -85,15 +102,15 @@ pub fn run(cli: &Cli) -> Exit {
 }
 
 /// Runs the command, with a log file if there is one.
-fn run_logged(cli: &Cli, environment: &Environment, console: Console) -> Result<Exit, Failure> {
-    let Some(path) = &cli.global.log_file else { return dispatch(cli, environment, console) };
+fn run_logged(cli: &Cli, report: Option<&Path>, environment: &Environment, console: Console) -> Result<Exit, Failure> {
+    let Some(path) = &cli.global.log_file else { return dispatch(cli, report, environment, console) };
     let file = diagnostics::start_file(path, &cli.global, console)?;
-    let exit = dispatch(cli, environment, console);
+    let exit = dispatch(cli, report, environment, console);
     file.drain();
     exit
 }
 
-fn dispatch(cli: &Cli, environment: &Environment, console: Console) -> Result<Exit, Failure> {
+fn dispatch(cli: &Cli, report: Option<&Path>, environment: &Environment, console: Console) -> Result<Exit, Failure> {
     let global = &cli.global;
     let open = || {
         diagnostics::start(global, console);
@@ -128,7 +145,13 @@ fn dispatch(cli: &Cli, environment: &Environment, console: Console) -> Result<Ex
             block_on(backtest::run(args, global, environment, console))
         }
         Some(CliCommand::Adopt(args)) => block_on(adopt::run(args, &open()?, console)),
-        Some(CliCommand::Doctor(args)) => block_on(doctor::run(args, &open()?, console)),
+        Some(CliCommand::Doctor(args)) => match report {
+            Some(path) => {
+                diagnostics::start(global, console);
+                block_on(report::run(path, args, global, environment, console))
+            }
+            None => block_on(doctor::run(args, &open()?, console)),
+        },
         Some(CliCommand::Ssh(args)) => {
             look(global, environment, console, async |it| ssh::run(args, it, global.dry_run, console).await)
         }

@@ -16,6 +16,7 @@ use super::text::{TextTable, plain};
 use crate::cloud::{Cloud, DropletAction};
 use crate::cluster::{DropletId, Price, format_duration};
 use crate::doctor::rehearse::{Durations, Step, Timeout, compare, measure_droplet, measure_phases, measure_tag};
+use crate::doctor::report::{ApiReport, LagMeter};
 use crate::program::Stream;
 use crate::program::console::{Console, Style};
 use crate::program::exit::{Exit, Failure};
@@ -47,8 +48,13 @@ struct RehearsalReport {
     timeouts: Vec<Timeout>,
 }
 
-/// Shows the price, asks for confirmation, and rehearses.
-pub async fn run(yes: bool, session: &Session, console: Console) -> Result<Exit, Failure> {
+/// Shows the price, asks for confirmation, and rehearses. For a report on the API, it also measures how late reads are.
+pub async fn run(
+    yes: bool,
+    api_report: Option<&mut ApiReport>,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;
     let preview = preview(&evaluation, session, console.style)?;
@@ -57,15 +63,23 @@ pub async fn run(yes: bool, session: &Session, console: Console) -> Result<Exit,
     }
     let mut operator = Operator::new(controller, session, console)?;
     let (created, measured) = (operator.created.subscribe(), RefCell::default());
+    let (meter, balancer) = (LagMeter::default(), evaluation.observation.load_balancer.as_ref());
+    let wanted_meter = api_report.is_some().then_some(&meter);
+    let writes = session.client.subscribe_to_writes();
     let rehearsal = tokio::select! {
         biased;
-        rehearsal = rehearse(&mut operator, &evaluation, session, console) => rehearsal,
+        rehearsal = rehearse(&mut operator, &evaluation, wanted_meter, session, console) => rehearsal,
+        never = meter.follow(&session.client, writes, balancer), if wanted_meter.is_some() => match never {},
         never = measure(created.clone(), &evaluation, session, &measured) => match never {},
     };
     let rehearsal = rehearsal.map_err(|failure| add_remains(failure, &created))?;
     let failed = rehearsal.failed_operation();
     let mut durations = measure_phases(rehearsal.operations.iter().flat_map(phases), rehearsal.creation.as_ref());
     durations.extend(measured.into_inner());
+    // A clone that has failed was deleted while it was being read.
+    if let Some(api_report) = api_report.filter(|_| rehearsal.operations.first().map(exit_code) == Some(Exit::Done)) {
+        api_report.add_rehearsal(&meter, &durations);
+    }
     let report = RehearsalReport {
         is_done: failed.is_none(),
         failed_in: failed.filter(|failed| exit_code(failed) != Exit::Done).and_then(last_phase),
@@ -100,11 +114,18 @@ fn preview(evaluation: &Evaluation, session: &Session, style: Style) -> Result<P
 async fn rehearse(
     operator: &mut Operator<'_>,
     evaluation: &Evaluation,
+    meter: Option<&LagMeter>,
     session: &Session,
     console: Console,
 ) -> Result<Rehearsal, Failure> {
     let added = operator.scale(Operation::requested(Change::Up(1)), evaluation).await?;
     let Some(id) = added.droplet() else { return Err(Failure::new(exit_code(&added), outcome(&added))) };
+    let meter = meter.filter(|_| exit_code(&added) == Exit::Done);
+    if let Some(meter) = meter {
+        console.progress("Measuring how late reads are");
+        unless_interrupted(operator, meter.measure_tag(&session.client, id)).await;
+        LagMeter::clean_up(&session.client).await;
+    }
     let actions = session.client.actions(id).await.unwrap_or_default();
     let creation = actions.into_iter().find(|action| action.kind == "create");
     // A new droplet that was never seen may still appear.
@@ -131,7 +152,19 @@ async fn rehearse(
             Err(failure) => console.warn(failure.message.as_deref().unwrap_or_default()),
         }
     }
+    if let Some(meter) = meter {
+        unless_interrupted(operator, meter.finish()).await;
+    }
     Ok(rehearsal)
+}
+
+async fn unless_interrupted(operator: &mut Operator<'_>, work: impl Future<Output = ()>) {
+    if !operator.signals.was_received {
+        tokio::select! {
+            () = work => {}
+            () = operator.signals.receive() => {}
+        }
+    }
 }
 
 async fn remove(operator: &mut Operator<'_>, id: DropletId) -> Result<OperationState, Failure> {

@@ -13,6 +13,7 @@ mod limits;
 mod load_balancer;
 mod missing;
 pub mod rehearse;
+pub(crate) mod report;
 mod sizes;
 mod snapshot;
 mod ssh_keys;

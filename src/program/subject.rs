@@ -11,7 +11,7 @@ use super::session::{Session, connect};
 use crate::cloud::digitalocean::Client;
 use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{ClusterSpec, Group, Metric, Observation, Resources, Timing, short_list};
-use crate::config::{self, Config, Environment, TokenError};
+use crate::config::{self, Config, Environment, Flags, TokenError};
 use crate::observe::{Allowance, Gap, Interest, WatchedMetrics, listing_requests, read_account};
 use crate::policy::Policy;
 use crate::program::options::Global;
@@ -44,6 +44,16 @@ impl Unconfigured {
         })?;
         let (client, _) = connect(&config, token, &global.flags, environment, console)?;
         Ok(Some(Self { config, client }))
+    }
+
+    /// Opens the account without its clusters, whether or not any are configured.
+    pub fn ignoring_clusters(global: &Global, environment: &Environment, console: Console) -> Result<Self, Failure> {
+        let flags = &Flags { any_cluster: true, ..global.flags.clone() };
+        let config =
+            config::load_without_cluster(flags, environment).map_or_else(|| config::load(flags, environment), Ok)?;
+        let config = Config { clusters: Vec::new(), chosen: None, ..config };
+        let (client, _) = connect(&config, config::token(flags, environment)?, flags, environment, console)?;
+        Ok(Self { config, client })
     }
 
     /// Finds a group by its name.

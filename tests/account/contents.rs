@@ -185,7 +185,9 @@ fn a_pool_without_droplets_is_listed_and_a_deleted_one_hides_no_other() {
 /// Returns the bill with this invoice, for a load balancer with this `created_at`.
 fn bill(created_at: Value, invoice: Value) -> Value {
     let account = OddAccount::new(move |path, body| {
-        items(body, "load_balancers").into_iter().for_each(|balancer| balancer["created_at"] = created_at.clone());
+        for balancer in items(body, "load_balancers") {
+            balancer["created_at"] = created_at.clone();
+        }
         if path.contains("invoices") {
             *body = json!({ "invoice_items": invoice });
         }

@@ -7,6 +7,7 @@ mod habits;
 mod init;
 mod output;
 mod rehearse;
+mod report;
 mod scale;
 mod usage;
 mod wait;

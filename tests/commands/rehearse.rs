@@ -9,6 +9,7 @@ use dropscale::simulator::{ApiError, ApiFault, Scenario};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
+use crate::commands::report::{seen, with_result};
 use crate::commands::{program, quick_config};
 use crate::simulated_api::{Api, scenario};
 
@@ -203,4 +204,32 @@ fn after_a_signal_it_names_the_command_that_removes_the_clone() {
     let removal = program(home.path(), &api.url, &["down", "web002", "--yes", "--config", &config]).output().unwrap();
     assert!(removal.status.success(), "{}", String::from_utf8_lossy(&removal.stdout));
     assert_eq!(api.droplets(), ["base", "web001"]);
+}
+
+/// Rehearses with `--report`, and returns that file.
+fn api_report(scenario: &Scenario) -> Value {
+    let (api, folder) = (Api::of(scenario), tempfile::tempdir().unwrap());
+    let (path, ids) = (folder.path().join("report.json"), [api.id("base"), api.id("web001")]);
+    let (code, out, err) = rehearse(&api, "5m", &["--yes", "--report", path.to_str().unwrap()]);
+    assert_eq!((code, &report(&out).0["success"]), (0, &json!(true)), "{out} {err}");
+    assert_restored(&api, &err);
+    assert!(api.world.with(|world| world.tag("dropscale-rehearsal").is_err()));
+    let text = std::fs::read_to_string(path).unwrap();
+    assert_anonymous(&text, &api, &ids);
+    serde_json::from_str(&text).unwrap()
+}
+
+const KINDS_OF_READS: [&str; 5] = ["late_by_id", "late_lists", "late_tag_counts", "late_actions", "late_load_balancer"];
+
+#[test]
+fn the_report_on_the_api_says_which_kind_of_read_was_late() {
+    let mut scenario = scenario(1, 0.25);
+    scenario.load_balancer.tag = Some("web".to_owned());
+    scenario.consistency.list_lag = Duration::from_secs(1);
+    let report = api_report(&scenario);
+    for id in KINDS_OF_READS {
+        let seen = seen(&report, id);
+        assert!(with_result(&report, "holds").contains(&id), "{id}: {seen}");
+        assert_eq!(seen["outdated_answers"] != 0.0, id == "late_lists", "{id}: {seen}");
+    }
 }

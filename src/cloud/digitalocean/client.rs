@@ -8,11 +8,12 @@ use futures::future;
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tokio::sync::broadcast;
 
 use super::connection::Connection;
 use super::droplets::droplets_request;
 use super::options::ClientOptions;
-use super::{pages, wire};
+use super::{AcceptedWrite, ApiUrl, Headers, pages, wire};
 use crate::cloud::{
     Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, DropletListing, NewDroplet, NewLoadBalancer,
     RecentRequests, Result, ServerClock, SshKey, TagSummary, Usage, Window,
@@ -59,6 +60,21 @@ impl Client {
         let keys = self.documents(&request, "ssh_keys", PER_PAGE).await?;
         let keys = serde_json::from_value(keys.into());
         keys.map_err(|error| self.connection.invalid_response(&request, 200, &error.to_string()))
+    }
+
+    /// Returns the JSON and the headers of a read. Whatever the request says, its method is GET.
+    pub(crate) async fn get_with_headers(&self, request: ApiRequest) -> Result<(Value, Headers)> {
+        let request = ApiRequest { method: reqwest::Method::GET, ..request };
+        self.connection.json_with_headers(&request).await.map(|(_, value, headers)| (value, headers))
+    }
+
+    /// Returns the writes from now on, each at the moment when the API accepts it.
+    pub(crate) fn subscribe_to_writes(&self) -> broadcast::Receiver<AcceptedWrite> {
+        self.connection.writes.subscribe()
+    }
+
+    pub(crate) fn is_real_api(&self) -> bool {
+        *self.connection.api_url() == ApiUrl::default()
     }
 
     async fn list<W, T>(&self, request: ApiRequest, key: &str, per_page: u32) -> Result<Vec<T>>

@@ -6,6 +6,7 @@ use std::time::Duration;
 use reqwest::Url;
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::Value;
+use tokio::sync::broadcast;
 use tokio::time::Instant;
 
 use super::ApiUrl;
@@ -32,6 +33,15 @@ pub struct Connection {
     started_at: Instant,
     rate_limiter: Arc<Mutex<RateLimiter>>,
     recent: RecentRequests,
+    pub writes: broadcast::Sender<AcceptedWrite>,
+}
+
+/// A request that has changed something.
+#[derive(Clone)]
+pub struct AcceptedWrite {
+    pub request: ApiRequest,
+    pub response: Value,
+    pub at: Instant,
 }
 
 /// A request that counts as in flight until this is dropped.
@@ -52,6 +62,7 @@ impl Connection {
             started_at: Instant::now(),
             rate_limiter: Arc::new(Mutex::new(RateLimiter::new(Usage::default().hour_limit, options.minute_limit))),
             recent: RecentRequests::default(),
+            writes: broadcast::Sender::new(16),
             options,
         })
     }
@@ -75,9 +86,13 @@ impl Connection {
 
     /// Sends a request and returns the status and the JSON of the response.
     pub async fn json(&self, request: &ApiRequest) -> Result<(u16, Value)> {
+        self.json_with_headers(request).await.map(|(status, value, _)| (status, value))
+    }
+
+    pub async fn json_with_headers(&self, request: &ApiRequest) -> Result<(u16, Value, Headers)> {
         let response = self.send(request).await?;
         match serde_json::from_slice(&response.body) {
-            Ok(value) => Ok((response.status, value)),
+            Ok(value) => Ok((response.status, value, response.headers)),
             Err(e) => Err(self.invalid_response(request, response.status, &not_json(&response.body, &e))),
         }
     }
@@ -147,6 +162,13 @@ impl Connection {
         if request.method != reqwest::Method::GET || result.is_err() {
             let id = request_id.clone();
             self.recent.add(SentRequest { request: request.to_string(), status: headers.status, id });
+        }
+        if let Ok(response) = &result
+            && request.method != reqwest::Method::GET
+            && self.writes.receiver_count() > 0
+        {
+            let response = serde_json::from_slice(&response.body).unwrap_or_default();
+            let _ = self.writes.send(AcceptedWrite { request: request.clone(), response, at: Instant::now() });
         }
         tracing::trace!(
             %request,

@@ -35,10 +35,11 @@ pub struct Http {
 pub struct Response {
     pub status: u16,
     pub body: Vec<u8>,
+    pub headers: Headers,
 }
 
 /// The headers of a response that matter here.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Headers {
     pub status: Option<u16>,
     pub date: Option<Timestamp>,
@@ -170,11 +171,13 @@ async fn exchange(
     let headers = Headers::parse(status, response.headers(), now);
     let result = if status.is_success() {
         let body = read_body(&mut response, MAX_BODY_BYTES).await;
-        body.map(|body| Response { status: status.as_u16(), body }).map_err(|(kind, message)| FailedRequest {
-            error: failure::error(request, kind, Some(status.as_u16()), &message),
-            can_repeat: request.is_idempotent,
-            retry_after: None,
-        })
+        body.map(|body| Response { status: status.as_u16(), body, headers: headers.clone() }).map_err(
+            |(kind, message)| FailedRequest {
+                error: failure::error(request, kind, Some(status.as_u16()), &message),
+                can_repeat: request.is_idempotent,
+                retry_after: None,
+            },
+        )
     } else {
         let body = read_error_body(&mut response).await;
         Err(FailedRequest::from_response(request, status.as_u16(), &body, headers.retry_after))

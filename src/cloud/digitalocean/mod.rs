@@ -15,10 +15,13 @@ mod pages;
 mod rate_limit;
 mod retry;
 mod scopes;
-mod wire;
+pub(crate) mod wire;
 
 pub(crate) use api_url::is_loopback;
 pub use api_url::{ApiUrl, ApiUrlError};
 pub use client::Client;
+pub(crate) use connection::AcceptedWrite;
+pub(crate) use http::Headers;
 pub use options::{ClientOptions, TokenSource};
+pub(crate) use pages::take_items;
 pub use retry::RetryPolicy;
