@@ -78,8 +78,8 @@ fn an_empty_list_may_lack_its_key() {
 
 fn gpu_droplet() -> Value {
     let mut gpu = crate::cloud::calls::droplet(77);
-    (gpu["name"], gpu["tags"], gpu["size_slug"]) = (json!("trainer"), json!(["ml"]), json!("gpu-h100x1-80gb"));
-    gpu["size"] = json!({ "price_hourly": 3.39, "price_monthly": 2522.16 });
+    (gpu["name"], gpu["tags"], gpu["size_slug"]) = (json!("trainer"), json!(["ml"]), json!("gpu-h100x8-640gb"));
+    gpu["size"] = json!({ "price_hourly": 23.92, "price_monthly": 17796.48 });
     gpu
 }
 
@@ -90,7 +90,11 @@ fn gpu_droplets_are_listed_and_counted() {
             *body = json!({ "droplets": [gpu_droplet()], "meta": { "total": 1 } });
         }
     });
-    account.page().expect("3 droplets in nyc3 for $2546/mo");
+    let mut page = account.page();
+    page.expect("3 droplets in nyc3 for $17820/mo");
+    page.wait_for("its whole price", |page| {
+        page.text().lines().any(|row| row.contains("trainer") && row.contains("$17796"))
+    });
     let (code, text) = account.run("status --cluster ml");
     assert!(code == 0 && text.contains("trainer"), "{text}");
     let (code, text) = account.run("init --droplet trainer --yes --dry-run");

@@ -1,7 +1,7 @@
 //! The columns of the droplet table, and their widths.
 
 use super::DropletTable;
-use crate::cluster::{Metric, Scope, Unit};
+use crate::cluster::{Metric, Scope, Unit, dollars};
 use crate::column::Column;
 
 /// The space between two columns.
@@ -29,10 +29,13 @@ impl DropletTable<'_> {
         let is_account = self.column_set == ColumnSet::Account;
         let name =
             u16::try_from(longest + 2 * usize::from(is_account)).unwrap_or(u16::MAX).clamp(8, (width / 4).clamp(8, 28));
+        let prices = self.members.iter().filter_map(|member| member.droplet.size.price);
+        let price = prices.map(|price| dollars(price.monthly).len()).fold(5, usize::max);
         let fixed = |column: &Column| match column {
             Column::Name => name,
             Column::Status => 11,
-            Column::Role | Column::Price => 5,
+            Column::Role => 5,
+            Column::Price => u16::try_from(price).unwrap_or(u16::MAX),
             Column::Metric(metric) => value_width(*metric),
             Column::Age => 4,
             Column::Address => 15,
