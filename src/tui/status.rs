@@ -8,7 +8,7 @@ use ratatui::text::Span;
 
 use super::Theme;
 use crate::cloud::CloudErrorKind;
-use crate::cluster::{DropletStatus, Health, Member, elapsed, plural};
+use crate::cluster::{DropletStatus, Health, LoadBalancer, Member, elapsed, plural};
 use crate::findings::{Level, group_findings};
 use crate::policy::{Decision, Refusal, ScalingAction};
 use crate::scaling::Phase;
@@ -60,6 +60,9 @@ impl Status {
         let count = observation.count();
         if observation.serving().next().is_none() && (count == 0 || cluster.group.is_none()) {
             return match count {
+                0 if observation.load_balancer.as_ref().is_some_and(LoadBalancer::is_global) => {
+                    Self::new(Level::Info, "global")
+                }
                 0 => Self::new(Level::Warning, "no droplets"),
                 _ => Self::new(Level::Error, format!("down: 0 of {count} serving")),
             };
