@@ -77,6 +77,23 @@ async fn one_droplet_becomes_a_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn health_checks_that_cannot_be_read_are_reported() {
+    for status in [403, 503] {
+        let (account, said) = (Account::new(), std::sync::Mutex::new(String::new()));
+        let error = ApiFault::Error(ApiError::new(status, "no"));
+        account.world.with(|world| {
+            world.inject(move |call| if call.path.contains("/monitoring/") { error.clone() } else { ApiFault::None });
+        });
+        let cloud = SimulatedCloud::new(account.world.clone(), Arc::new(account.clock));
+        let inventory = Inventory::read(&cloud).await.unwrap();
+        let proposal = propose(&inventory, &Wishes::default(), &Configured::default()).unwrap();
+        let say = |text: &str| text.clone_into(&mut said.lock().unwrap());
+        let cluster = Builder::new(&cloud, &say).build(&proposal, false, std::future::pending()).await.unwrap();
+        assert!(!cluster.is_healthy && said.lock().unwrap().starts_with("Cannot read the health of web-1: "));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_snapshot_waits_for_the_end_of_the_shutdown() {
     let account = Account::new();
     account.set_up(true).await.unwrap().unwrap();

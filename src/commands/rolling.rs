@@ -2,8 +2,11 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use tokio::time::Instant;
+
 use super::scale::{CONFIRMED, Operator, exit_code, outcome};
 use crate::cluster::{Droplet, DropletId};
+use crate::observe::health::OUTAGE_PATIENCE;
 use crate::policy::Refusal;
 use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
@@ -81,8 +84,16 @@ impl<'a> RollingCommand<'a> {
 
     async fn run_batch(&self, mut batch: RollingTask, operator: &mut Operator<'_>) -> Result<(), Failure> {
         let (mut observer, interrupted) = (self.session.observer(), || Failure::new(Exit::Failed, "interrupted"));
+        let mut read_at = Instant::now();
         loop {
-            let observation = observer.read_with_health().await?;
+            let observation = match observer.read_with_health().await {
+                Err(error) if error.is_transient() && read_at.elapsed() < OUTAGE_PATIENCE => {
+                    self.say(&format!("{}. Retrying", error.explain()));
+                    operator.wait().await.then_some(()).ok_or_else(interrupted)?;
+                    continue;
+                }
+                read => read?,
+            };
             // Scaling may have removed some.
             batch.droplets.retain(|id| observation.member(*id).is_some());
             if batch.droplets.is_empty() {
@@ -104,9 +115,8 @@ impl<'a> RollingCommand<'a> {
                     return Ok(());
                 }
             }
-            if !operator.wait().await {
-                return Err(interrupted());
-            }
+            operator.wait().await.then_some(()).ok_or_else(interrupted)?;
+            read_at = Instant::now();
         }
     }
 

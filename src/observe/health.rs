@@ -15,6 +15,9 @@ use crate::cluster::{
 /// Older results are ignored.
 const MAX_AGE_STEPS: u32 = 3;
 
+/// How long an error that may pass is waited for, where giving up would end a release or a rolling command.
+pub(crate) const OUTAGE_PATIENCE: Duration = Duration::from_secs(300);
+
 /// The result of a droplet's health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Checked {
@@ -106,15 +109,16 @@ fn names(droplet: &Droplet) -> impl Iterator<Item = String> {
     [format!("node-{}", droplet.id), droplet.id.to_string(), droplet.name.clone()].into_iter().chain(addresses)
 }
 
-/// Fetches the health of these droplets. Those without a recent result are missing.
+/// Fetches the health of these droplets at the time of the call: the request may be held back for longer than results stay recent.
+/// Droplets without a recent result are missing.
 pub async fn fetch(
     cloud: &impl Cloud,
     id: &LoadBalancerId,
     droplets: &[&Droplet],
     step: Duration,
 ) -> Result<BTreeMap<DropletId, Checked>, CloudError> {
-    let response = request(cloud, id, step).await?;
-    Ok(latest(&response, droplets, cloud.clock().now(), step))
+    let called_at = cloud.clock().now();
+    Ok(latest(&request(cloud, id, step).await?, droplets, called_at, step))
 }
 
 /// Fetches the recent results of all droplets.

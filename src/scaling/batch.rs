@@ -71,10 +71,10 @@ impl<C: Cloud> DropletWork<'_, C> {
             return health::fetch(cloud, &balancer.id, droplets, step).await;
         }
         let mut shared = self.run.health_checks.lock().await;
-        let (_, response) = match shared.take().filter(|(at, _)| at.elapsed() < max_age) {
+        let (at, response) = match shared.take().filter(|(at, _)| at.elapsed() < max_age) {
             Some(recent) => shared.insert(recent),
             None => shared.insert((Instant::now(), health::request(cloud, &balancer.id, step).await?)),
         };
-        Ok(health::latest(response, droplets, cloud.clock().now(), step))
+        Ok(health::latest(response, droplets, cloud.clock().now() - at.elapsed(), step))
     }
 }

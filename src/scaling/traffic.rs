@@ -1,6 +1,9 @@
 //! Puts droplets behind the load balancer and takes them out.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::Phase;
 use super::result::Stop;
@@ -9,6 +12,7 @@ use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{
     Droplet, DropletId, FailureClass, Health, Intake, LoadBalancer, Membership, Observation, format_duration,
 };
+use crate::observe::health::{Checked, OUTAGE_PATIENCE};
 
 /// After this many responses without any health, the load balancer is assumed not to report it.
 const MAX_RESPONSES_WITHOUT_HEALTH: u32 = 3;
@@ -70,40 +74,37 @@ impl<C: Cloud> DropletWork<'_, C> {
         let may_give_up = droplets.len() > 1 && observation.releasing.is_none();
         let mut responses_without_health = 0_u32;
         // A result from before a command says nothing about the droplet after it.
-        let returned_at =
-            matches!(self.run.operation.change, super::Change::Roll(_)).then(|| self.run.cloud.clock().now());
-        let mut last_health = Health::Unknown;
+        let is_rolling = matches!(self.run.operation.change, super::Change::Roll(_));
+        let returned_at = is_rolling.then(|| self.run.cloud.clock().now());
+        // After an outage, a later operation continues an addition. Nothing continues a rolling command.
+        let timeout = timing.health_known() + if is_rolling { OUTAGE_PATIENCE } else { Duration::ZERO };
+        let deadline = Instant::now() + timing.health_known();
         let interval = timing.step_poll.max(timing.metrics_step / 8);
-        let result = self
-            .poll_every(
-                interval,
-                timing.health_known(),
-                || self.read_health(balancer, &droplets, interval),
-                |response| {
-                    let health_by_droplet = response?;
-                    responses_without_health =
-                        if may_give_up && health_by_droplet.is_empty() { responses_without_health + 1 } else { 0 };
-                    let checked = health_by_droplet.get(&droplet.id).filter(|checked| Some(checked.at) > returned_at);
-                    last_health = checked.map_or(Health::Unknown, |checked| checked.health);
-                    let is_known =
-                        last_health == Health::Healthy || responses_without_health >= MAX_RESPONSES_WITHOUT_HEALTH;
-                    Ok(is_known.then_some(last_health))
-                },
-            )
-            .await;
-        match result {
-            Ok(Some(Health::Healthy)) => Ok(None),
-            Ok(_) if last_health == Health::Unhealthy => {
+        let request = || async {
+            let is_late = Instant::now() >= deadline;
+            Ok((is_late, self.read_health(balancer, &droplets, interval).await?))
+        };
+        let check = |response: Result<(bool, BTreeMap<DropletId, Checked>), CloudError>| {
+            let (is_late, all) = match response {
+                Err(error) if !error.is_transient() => return Ok(Some(Err(error))),
+                response => response?,
+            };
+            responses_without_health = if may_give_up && all.is_empty() { responses_without_health + 1 } else { 0 };
+            let checked = all.get(&droplet.id).filter(|checked| Some(checked.at) > returned_at);
+            let health = checked.map_or(Health::Unknown, |checked| checked.health);
+            let is_over = is_late || responses_without_health >= MAX_RESPONSES_WITHOUT_HEALTH;
+            Ok((is_over || health == Health::Healthy).then_some(Ok(health)))
+        };
+        match self.poll_every(interval, timeout, request, check).await?.unwrap_or(Ok(Health::Unknown)) {
+            Ok(Health::Healthy) => Ok(None),
+            Ok(Health::Unhealthy) => {
                 let wait = format_duration(timing.health_known());
                 let text = format!("{} was not healthy {wait} after joining {}", droplet.name, balancer.name);
                 Err(Stop::failed(FailureClass::Health, text))
             }
-            Ok(_) => Ok(Some("the load balancer has not reported its health yet".to_owned())),
+            Ok(Health::Unknown) => Ok(Some("the load balancer has not reported its health yet".to_owned())),
             // The token may not be allowed to read metrics. The droplet is still attached.
-            Err(Stop::Failed { class: FailureClass::Refused, .. }) => {
-                Ok(Some("its health could not be read".to_owned()))
-            }
-            Err(stop) => Err(stop),
+            Err(error) => Ok(Some(format!("its health could not be read: {error}"))),
         }
     }
 

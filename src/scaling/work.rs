@@ -100,8 +100,8 @@ impl<C: Cloud> DropletWork<'_, C> {
         }
     }
 
-    /// Repeats a request until `check` accepts the response. Returns `None` at the deadline, or the error if the last request
-    /// failed. Retries temporary errors only.
+    /// Repeats a request until `check` accepts the response. The last one starts at the deadline or later, because an earlier one
+    /// may have been held back. Then returns `None`, or its error. Retries temporary errors only.
     pub async fn poll<T, R, A: Future<Output = Result<T, CloudError>>>(
         &self,
         timeout: Duration,
@@ -123,6 +123,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         let mut pause = self.run.spec.timing.step_poll;
         loop {
             self.check_lock().await?;
+            let is_last = Instant::now() >= deadline;
             let last_error = match check(request().await) {
                 Ok(Some(accepted)) => return Ok(Some(accepted)),
                 Ok(None) => None,
@@ -132,10 +133,10 @@ impl<C: Cloud> DropletWork<'_, C> {
                 }
                 Err(error) => return Err(error.into()),
             };
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+            if is_last {
                 return last_error.map_or(Ok(None), |error| Err(error.into()));
             }
+            let left = deadline.saturating_duration_since(Instant::now());
             sleep(left.min(pause.max(self.min_interval()))).await;
             pause = (pause * 2).min(interval);
         }

@@ -169,15 +169,19 @@ impl<'a, C: Cloud> Builder<'a, C> {
         self.say(&format!("Waiting until {} passes the health check", droplet.name));
         let started_at = self.cloud.clock().now();
         let mut delays = Delays::default();
-        while elapsed(started_at, self.cloud.clock().now()) < HEALTH_TIMEOUT {
+        loop {
+            let is_last = elapsed(started_at, self.cloud.clock().now()) >= HEALTH_TIMEOUT;
             let checks = health::fetch(self.cloud, &balancer.id, &[droplet], Timing::default().metrics_step).await;
-            let checked = checks.ok().and_then(|checks| checks.get(&droplet.id).copied());
-            if checked.is_some_and(|checked| checked.health == Health::Healthy) {
-                return true;
+            match checks.map(|checks| checks.get(&droplet.id).map(|checked| checked.health)) {
+                Ok(Some(Health::Healthy)) => return true,
+                Err(error) if is_last || error.is_unauthorized() => {
+                    self.say(&format!("Cannot read the health of {}: {error}", droplet.name));
+                    return false;
+                }
+                _ if is_last => return false,
+                _ => delays.wait().await,
             }
-            delays.wait().await;
         }
-        false
     }
 
     /// Waits until a snapshot has been taken. Reports every 30 seconds how long that has taken.

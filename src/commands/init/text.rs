@@ -88,7 +88,7 @@ impl SetupPlan {
     fn health_warning(&self, balancer: &LoadBalancer) -> String {
         let base = &self.proposal.base;
         let command = balancer.health_check_command(base);
-        format!("{} fails the health check, so it gets no requests: `{command}` must show status 200", base.name)
+        format!("{} is not reported as healthy. It gets requests only if `{command}` shows status 200", base.name)
     }
 
     /// Shows what was created and what to do next.

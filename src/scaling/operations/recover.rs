@@ -200,7 +200,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         if !is_late(clone.since) {
             return false;
         }
-        let actions = self.run.cloud.actions(clone.id).await.unwrap_or_default();
+        let Ok(actions) = self.run.cloud.actions(clone.id).await else { return false };
         let creation = actions.iter().find(|action| action.kind == "create");
         creation.and_then(|action| action.completed_at).is_none_or(is_late)
     }
