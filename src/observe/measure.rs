@@ -73,12 +73,8 @@ impl<C: Cloud> Observer<C> {
             self.samples.fill_in_idle_times(until);
         }
         self.fill_in(&mut observation);
-        match Box::pin(self.trial.read(&*self.cloud, &observation, &self.spec)).await {
-            Ok(trial) => observation.trial = trial,
-            Err(error) => {
-                let sources = vec!["the load balancer".to_owned()];
-                observation.problems.push(Problem::MetricsUnread { sources, error: error.to_string() });
-            }
+        if let Err(unread) = Box::pin(self.trial.fill_in(&*self.cloud, &mut observation, &self.spec)).await {
+            observation.problems.push(unread.problem());
         }
         Ok(observation)
     }

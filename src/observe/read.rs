@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::{self, OptionFuture};
 
 use super::assemble::{assemble, read_release};
+use super::trial::Unread;
 use super::{Observer, health, resolve, trial};
 use crate::cloud::{Cloud, CloudError, Window};
 use crate::cluster::{ClusterSpec, Droplet, DropletId, Health, LostTags, Member, Observation, Role, legacy};
@@ -58,14 +59,15 @@ impl<C: Cloud> Observer<C> {
     /// Reads what the start of a release is checked against: also all sizes and images, and the account's other droplets.
     pub async fn read_for_release(&mut self) -> Result<Observation, CloudError> {
         self.names = self.names.fork();
-        let mut observation = self.read_with_health().await?;
+        // Going back must work while the trial cannot be read.
+        let (mut observation, _) = self.read_with_trial().await?;
         let cloud = &*self.cloud;
         let (sizes, images, droplets) =
             future::join3(cloud.sizes(), cloud.private_images(), cloud.all_droplets()).await;
         let window = Window { start: observation.at - self.spec.timing.metrics_step * 5, end: observation.at };
         // Only the plan needs them, so that going back works without.
         observation.responses =
-            trial::read_responses(cloud, &observation, window, self.spec.timing.metrics_step, false).await.ok();
+            trial::read_responses(cloud, &observation, window, self.spec.timing.metrics_step).await.ok();
         observation.clone_sizes = resolve::or_none(sizes)?;
         observation.snapshots = resolve::merge(&observation.snapshots, resolve::or_none(images)?);
         let members: BTreeSet<DropletId> = observation.members.iter().map(|member| member.droplet.id).collect();
@@ -74,8 +76,14 @@ impl<C: Cloud> Observer<C> {
     }
 
     /// Like [`Self::read`], with current health checks, for removals. If the token may not read them, the last known ones
-    /// count.
+    /// count, and a running release is blocked.
     pub async fn read_with_health(&mut self) -> Result<Observation, CloudError> {
+        let (observation, trial) = self.read_with_trial().await?;
+        trial.map(|()| observation)
+    }
+
+    /// Like [`Self::read_with_health`], but returns a temporary error of the trial beside the observation.
+    async fn read_with_trial(&mut self) -> Result<(Observation, Result<(), CloudError>), CloudError> {
         let mut observation = self.read().await?;
         Box::pin(self.run_own_checks(&mut observation)).await;
         if let Some(balancer) = &observation.load_balancer {
@@ -84,18 +92,22 @@ impl<C: Cloud> Observer<C> {
             match health::fetch(&*self.cloud, &balancer.id, &droplets, step).await {
                 Ok(health) => self.health = health,
                 Err(error) if error.is_transient() => return Err(error),
+                Err(error) if observation.releasing.is_some() => {
+                    observation.problems.push(Unread::health(error).problem());
+                    return Ok((observation, Ok(())));
+                }
                 Err(_) => {}
             }
             self.fill_in_health(&mut observation);
         }
         if observation.require_intake(&self.spec).is_ok() {
-            match Box::pin(self.trial.read(&*self.cloud, &observation, &self.spec)).await {
-                Ok(trial) => observation.trial = trial,
-                Err(error) if error.is_transient() => return Err(error),
-                Err(_) => {}
+            match Box::pin(self.trial.fill_in(&*self.cloud, &mut observation, &self.spec)).await {
+                Ok(()) => {}
+                Err(unread) if unread.error.is_transient() => return Ok((observation, Err(unread.error))),
+                Err(unread) => observation.problems.push(unread.problem()),
             }
         }
-        Ok(observation)
+        Ok((observation, Ok(())))
     }
 
     /// Adds the health checks to an observation. A clone that is being added has no health yet.

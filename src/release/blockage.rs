@@ -5,7 +5,7 @@ use std::fmt;
 use shell_words::quote;
 
 use super::Rollout;
-use crate::cluster::{Member, Observation};
+use crate::cluster::{Member, Observation, Problem};
 use crate::policy::{NotReleased, Refusal};
 
 /// Why a release cannot go on.
@@ -87,6 +87,13 @@ impl Rollout<'_> {
                 run("release another version, or try again with", again)
             }
             Refusal::NotChanged { .. } => run("to let it serve, run", format!("{again} --retire-base=false")),
+            Refusal::Incomplete { problem: Problem::MetricsUnread { .. } | Problem::CheckCannotRun { .. } } => {
+                if self.is_judged() {
+                    ("its new droplets stay and are billed meanwhile. To go back, run", undo().1)
+                } else {
+                    ("old and new droplets stay and are billed until their health can be read", None)
+                }
+            }
             _ if self.is_trial() => undo(),
             // Any other version needs a place, too.
             Refusal::NotReleased(NotReleased::SnapshotDeleted { .. })

@@ -25,4 +25,4 @@ pub(crate) use request::ReleaseStart;
 pub(crate) use rollout::{Rollout, is_replaceable};
 pub(crate) use step::next_step;
 pub use step::{NextStep, StepAction, Waiting};
-pub(crate) use verdict::{JUDGED_STEPS, differences};
+pub(crate) use verdict::{JUDGED_STEPS, differences, remark_on_times};

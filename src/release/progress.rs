@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::verdict::{CHECKS, passed_checks};
+use super::verdict::{CHECKS, passed_checks, remark_on_times};
 use super::{Deployment, NextStep, StepAction, Waiting, next_step};
 use crate::cluster::{
     ClusterSpec, DropletId, Image, Observation, ReleaseKind, ReleaseRecord, ReleaseState, Role, Verdict,
@@ -170,7 +170,8 @@ impl NextStep {
             Self::Wait(Waiting::Verdict) => {
                 let new: Vec<DropletId> = observation.replacements().map(|new| new.droplet.id).collect();
                 let passed = observation.replacements().map(|new| passed_checks(new, observation)).min();
-                format!("{}: {} of {CHECKS} health checks passed", names(&new), passed.unwrap_or_default().min(CHECKS))
+                let (passed, remark) = (passed.unwrap_or_default().min(CHECKS), remark_on_times(observation));
+                format!("{}: {passed} of {CHECKS} health checks passed{remark}", names(&new))
             }
             Self::Blocked(blockage) => format!("The release is blocked: {blockage}"),
             Self::Ended => describe_end(observation, spec),

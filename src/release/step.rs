@@ -177,7 +177,7 @@ impl Rollout<'_> {
         match self.evidence() {
             Evidence::Against(failure) => return Ok(NextStep::Do(StepAction::Judge(Verdict::Fails(failure)))),
             Evidence::Doubt(why) if new.iter().all(|new| new.serves()) => {
-                return Ok(NextStep::Wait(Waiting::Doubt(why)));
+                return self.wait_for_metrics(Waiting::Doubt(why));
             }
             Evidence::Doubt(_) | Evidence::Fine => {}
         }
@@ -197,6 +197,10 @@ impl Rollout<'_> {
             return if is_room_coming { Err(limit) } else { Ok(NextStep::Do(StepAction::Remove(replaced))) };
         }
         if !replaced.is_empty() {
+            // A further batch could not be judged.
+            if self.is_judged() && !self.is_trial() {
+                self.require_metrics()?;
+            }
             return Ok(self.addition(replaced, &[]));
         }
         let late = ids(observation.being_created().filter(|clone| self.is_outdated(clone)));
@@ -223,7 +227,7 @@ impl Rollout<'_> {
         }
         if self.is_judged() {
             return match self.judge(new) {
-                None => Ok(NextStep::Wait(Waiting::Verdict)),
+                None => self.wait_for_metrics(Waiting::Verdict),
                 Some(verdict @ Verdict::Fails(_)) => Ok(NextStep::Do(StepAction::Judge(verdict))),
                 Some(verdict) if self.is_trial() => Ok(NextStep::Do(StepAction::Judge(verdict))),
                 Some(_) => self.hand_over(new),
@@ -236,8 +240,13 @@ impl Rollout<'_> {
             (_, failed) if !failed.is_empty() => {
                 self.settle(failed.into_iter().map(|new| (new, new)), StepAction::Discard)
             }
-            _ => Ok(NextStep::Wait(Waiting::Verdict)),
+            _ => self.wait_for_metrics(Waiting::Verdict),
         }
+    }
+
+    fn wait_for_metrics(&self, waiting: Waiting) -> Result<NextStep, Refusal> {
+        self.require_metrics()?;
+        Ok(NextStep::Wait(waiting))
     }
 
     /// Lets the predecessors of working droplets leave. Where one has to stay, both do, unless that exceeds the maximum.

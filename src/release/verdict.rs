@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Rollout;
 use super::baseline::Baseline;
 use crate::cluster::{
-    Health, Member, Metric, Observation, ReleaseFailure, Responses, Role, Unchecked, Verdict, elapsed, last,
+    Health, Member, Metric, Observation, Problem, ReleaseFailure, Responses, Role, Unchecked, Verdict, elapsed, last,
 };
 
 /// A new droplet must pass this many health checks in a row.
@@ -17,7 +17,7 @@ pub(crate) const JUDGED_STEPS: u32 = 60;
 /// A value that is higher by this factor is worth a remark.
 const WORSE: f64 = 1.25;
 
-/// After this time, a droplet whose health is still unknown has failed. Restoring a large snapshot takes up to half an hour.
+/// After this time, a droplet has failed if only the health of others is reported. Restoring a large snapshot takes up to half an hour.
 const LONGEST_TRIAL_S: u64 = 3600;
 
 /// Describes in what the new droplets are clearly worse than the others. That alone does not reject their version.
@@ -51,6 +51,26 @@ pub(super) fn passed_checks(new: &Member, observation: &Observation) -> usize {
     observation.trial.as_ref().and_then(|trial| trial.passed_checks.get(&new.droplet.id)).copied().unwrap_or_default()
 }
 
+/// Returns the problem that was found while the trial was read. That comes after all other metrics.
+fn trial_problem(observation: &Observation) -> Option<&Problem> {
+    observation.problems.last().filter(|problem| matches!(problem, Problem::MetricsUnread { .. }))
+}
+
+/// Says that the trial has no response times, and why, as further sentences. Empty if it has them.
+pub(crate) fn remark_on_times(observation: &Observation) -> String {
+    times_error(observation).map(|error| format!(". Response times are not checked: {error}")).unwrap_or_default()
+}
+
+fn times_error(observation: &Observation) -> Option<&String> {
+    let trial = observation.trial.as_ref()?;
+    let samples = || trial.before.iter().chain(&trial.between).chain(&trial.since);
+    let lacks_times = samples().next().is_some() && samples().all(|sample| sample.p95_ms.is_none());
+    match trial_problem(observation) {
+        Some(Problem::MetricsUnread { error, .. }) if lacks_times => Some(error),
+        _ => None,
+    }
+}
+
 /// What the responses say about a version so far.
 pub(super) enum Evidence {
     Fine,
@@ -59,17 +79,36 @@ pub(super) enum Evidence {
 }
 
 impl Rollout<'_> {
+    /// Fails if health or error counts cannot be read. That neither speaks for a version nor against it.
+    pub(super) fn require_metrics(&self) -> Result<(), Problem> {
+        let Observation { trial, problems, members, .. } = self.observation;
+        let problem = if !self.spec.has_load_balancer() {
+            problems.iter().find(|problem| matches!(problem, Problem::CheckCannotRun { .. })).cloned()
+        } else if trial.is_none() {
+            trial_problem(self.observation).cloned()
+        } else {
+            members.iter().all(|member| member.health == Health::Unknown).then(|| Problem::MetricsUnread {
+                sources: vec!["the load balancer".to_owned()],
+                error: "it reports the health of no droplet".to_owned(),
+            })
+        };
+        problem.map_or(Ok(()), Err)
+    }
+
     /// Returns whether a new droplet is healthy, or `None` as long as that is unknown.
     pub(super) fn check_health(&self, new: &Member, is_proven: bool) -> Option<Result<(), ReleaseFailure>> {
         let name = || new.droplet.name.clone();
         let is_late = elapsed(new.droplet.created_at, self.observation.at).as_secs() > LONGEST_TRIAL_S;
         let has_no_check = !self.spec.has_load_balancer() && self.spec.clone.check.is_empty();
+        let was_reported = self.spec.has_load_balancer() && passed_checks(new, self.observation) > 0;
         let failure = match new.health {
             _ if !new.is_in_rotation() => ReleaseFailure::Stopped { name: name() },
             Health::Unhealthy => ReleaseFailure::Unhealthy { name: name() },
             Health::Healthy if is_proven => return Some(Ok(())),
             Health::Unknown if is_proven && has_no_check => return Some(Ok(())),
-            _ if is_late => ReleaseFailure::HealthUnknown { name: name() },
+            Health::Unknown if is_late && !was_reported && self.require_metrics().is_ok() => {
+                ReleaseFailure::HealthUnknown { name: name() }
+            }
             _ => return None,
         };
         Some(Err(if self.spec.has_load_balancer() { failure } else { ReleaseFailure::Worker { name: name() } }))
@@ -90,7 +129,11 @@ impl Rollout<'_> {
             .take_while(|end| baseline.compare(last(&trial.since[..*end], CHECKS)).is_some());
         let time = doubted.last().map(|end| elapsed(trial.since[end - 1].at, self.observation.at));
         let patience = Duration::from_secs_f64(minutes * 60.0).min(step * (JUDGED_STEPS - 10));
-        if time >= Some(patience) { Evidence::Against(failure) } else { Evidence::Doubt(failure) }
+        if time >= Some(patience) && self.require_metrics().is_ok() {
+            Evidence::Against(failure)
+        } else {
+            Evidence::Doubt(failure)
+        }
     }
 
     /// Returns the verdict about new droplets against which the responses say nothing, or `None` as long as there is none.
@@ -113,8 +156,10 @@ impl Rollout<'_> {
         }
         let (baseline, sum) = (Baseline::new(trial, self), Responses::sum(last(samples, CHECKS)));
         let requests = sum.map_or(0.0, |sum| sum.all * baseline.share);
+        let is_strict = self.record.is_strict && self.is_trial();
+        let lacks_times = self.policy.release.slowdown.is_some() && times_error(observation).is_some();
         Some(match self.unchecked(requests) {
-            Some(_) if self.record.is_strict && self.is_trial() => Verdict::Fails(ReleaseFailure::Strict),
+            why if is_strict && (why.is_some() || lacks_times) => Verdict::Fails(ReleaseFailure::Strict),
             Some(why) => Verdict::NotChecked(why),
             None => Verdict::Works { requests, before: baseline.errors_before(), since: sum?.error_share() },
         })

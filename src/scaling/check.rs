@@ -27,8 +27,8 @@ impl<C: Cloud> DropletWork<'_, C> {
             let Err(error) = self.run.cloud.hooks().run(call_for(droplet, &spec.clone.check)).await else {
                 return Ok(());
             };
-            // As the health check, it is then unknown. That must not stop scaling, but it is no reason to accept a version.
-            if matches!(error, HookError::CannotRun(_)) && !spec.has_load_balancer() && !self.run.is_release() {
+            // As the health check, it is then unknown. That must not stop scaling, and it blocks a release.
+            if matches!(error, HookError::CannotRun(_)) && !spec.has_load_balancer() {
                 return Ok(());
             }
             if Instant::now() + PAUSE >= deadline {

@@ -11,6 +11,7 @@ use crate::cluster::{Metric, Problem, ReleaseKind, ReleaseState, Verdict, elapse
 use crate::config::NotifyEvent;
 use crate::findings::FindingKind;
 use crate::policy::{Reason, Refusal};
+use crate::release::remark_on_times;
 use crate::text::clean;
 use crate::worker::{ClusterState, ConnectionState};
 
@@ -186,7 +187,7 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
                 add(
                     NotifyEvent::ReleaseAccepted,
                     number,
-                    format!("{in_use} {result} and replaces the other clones{why}"),
+                    format!("{in_use} {result} and replaces the other clones{why}{}", remark_on_times(observation)),
                 );
             }
             ReleaseState::Rejected => {

@@ -45,13 +45,14 @@ async fn health_is_unknown_if_the_check_is_absent_or_cannot_run() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_check_that_cannot_run_stops_a_release_but_not_scaling_up() {
+async fn a_check_that_cannot_run_blocks_a_release_but_not_scaling_up() {
     let mut bench = replacing();
     Arc::make_mut(&mut bench.spec).clone.check = vec!["missing".to_owned()];
     bench.set_backlog("32");
     bench.autoscale(&mut bench.controller(), MINUTE * 30).await;
     assert_eq!((bench.count(), bench.creates()), (4, 1));
-    bench.deploy("a").await.fails();
+    bench.deploy("a").await.says("The release is blocked: cannot run `clone.check`");
+    bench.deploy("--undo").await.succeeds();
 }
 
 #[tokio::test(start_paused = true)]

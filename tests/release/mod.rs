@@ -13,4 +13,5 @@ mod requests;
 mod rolling;
 mod site;
 mod survival;
+mod unread;
 mod verdict;

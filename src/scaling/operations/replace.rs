@@ -10,7 +10,7 @@ use crate::cluster::{
     free_clone_names, replaces_tag,
 };
 use crate::policy::{NotReleased, Refusal, ScalingAction};
-use crate::release::{NextStep, Rollout, StepAction, Waiting, describe_end, droplet_names, next_step};
+use crate::release::{NextStep, Rollout, StepAction, Waiting, describe_end, droplet_names, next_step, remark_on_times};
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::scaling::result::{Done, DropletResult, Stop};
 use crate::scaling::run::Run;
@@ -204,9 +204,10 @@ impl<C: Cloud> Run<C> {
     }
 
     async fn store_verdict(&self, verdict: Verdict, rollout: &Rollout<'_>) -> DropletResult {
-        let (version, why) = (rollout.observation.version_name(rollout.target()), verdict.reason());
+        let remark = remark_on_times(rollout.observation);
+        let (version, why) = (rollout.observation.version_name(rollout.target()), verdict.reason() + &remark);
         let and = if matches!(verdict, Verdict::Works { .. }) { "and" } else { "but" };
-        let accepted = format!("{version} is in use now, {and} {verdict}");
+        let accepted = format!("{version} is in use now, {and} {verdict}{remark}");
         let record = ReleaseRecord { verdict: Some(verdict), ..rollout.record.clone() };
         let release = if record.has_failed() { rollout.release.rejected() } else { rollout.release.accepted() };
         self.start().write_release(&release, &record, rollout.observation).await?;

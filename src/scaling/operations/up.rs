@@ -338,9 +338,6 @@ impl<C: Cloud> DropletWork<'_, C> {
         let droplet = self.require_ours(clone).await?.unwrap_or(droplet);
         let intake = observation.require_intake(&self.run.spec).map_err(Refusal::from)?;
         let mut remark = Box::pin(self.join(intake, &droplet, &observation)).await?;
-        if let Some(unknown) = remark.as_ref().filter(|_| self.run.is_release()) {
-            return Err(Stop::failed(FailureClass::Health, format!("{}: {unknown}", clone.name)));
-        }
         if let Some(project) = intake.project(&self.run.spec)
             && !self.run.attempt(self.run.cloud.assign_to_project(project, clone.id)).await
             && self.run.spec.clone.project.is_some()
