@@ -160,7 +160,9 @@ fn is_detach(AcceptedWrite { request, .. }: &AcceptedWrite, balancer: &LoadBalan
 /// A 404 counts as an outdated answer. Other errors say nothing.
 async fn poll(written_at: Instant, is_visible: impl AsyncFn() -> Result<bool>) -> Lateness {
     let (mut lateness, mut in_a_row) = (Lateness::default(), 0);
-    while in_a_row < ANSWERS_IN_A_ROW && written_at.elapsed() < MAX_WAIT {
+    // If only some answers are late, a series of others proves little.
+    let mut min_wait = Duration::ZERO;
+    while (in_a_row < ANSWERS_IN_A_ROW || written_at.elapsed() < min_wait) && written_at.elapsed() < MAX_WAIT {
         // Waiting for our own rate limit must not make an answer seem later.
         let sent = written_at.elapsed();
         match is_visible().await.or_else(|error| if error.is_not_found() { Ok(false) } else { Err(error) }) {
@@ -169,6 +171,9 @@ async fn poll(written_at: Instant, is_visible: impl AsyncFn() -> Result<bool>) -
                 (lateness.answers, in_a_row) = (lateness.answers + 1, in_a_row + 1);
             }
             Ok(false) => {
+                if in_a_row > 0 {
+                    min_wait = ASSUMED_LAG + ASSUMED_LAG / 4;
+                }
                 let (answers, outdated) = (lateness.answers + 1, lateness.outdated + 1);
                 (lateness, in_a_row) =
                     (Lateness { answers, outdated, last_outdated: Some(sent), up_to_date_from: None }, 0);
@@ -196,6 +201,13 @@ mod tests {
             assert!(missed <= Duration::from_secs(4 * every) && lateness.answers < 50, "{lag:?}: {lateness:?}");
             assert_eq!(lateness.is_in_time(), Some(is_in_time), "{lag:?}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn after_an_answer_that_went_back_a_lucky_series_does_not_end_the_measurement() {
+        let (start, answers) = (Instant::now(), Cell::new(0));
+        let lateness = poll(start, async || Ok(![1, 25].contains(&answers.replace(answers.get() + 1)))).await;
+        assert_eq!(lateness.outdated, 2);
     }
 
     #[tokio::test(start_paused = true)]
