@@ -57,7 +57,7 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;
-    let preview = preview(&evaluation, session, console.style)?;
+    let preview = preview(&evaluation, api_report.is_some(), session, console.style)?;
     if !preview.confirm(yes, "Add it and remove it again?", Stream::Err, session, console)? {
         return Ok(Exit::Done);
     }
@@ -98,7 +98,7 @@ pub async fn run(
 }
 
 /// Describes the rehearsal, or refuses like `up`.
-fn preview(evaluation: &Evaluation, session: &Session, style: Style) -> Result<Preview, Failure> {
+fn preview(evaluation: &Evaluation, measures_reads: bool, session: &Session, style: Style) -> Result<Preview, Failure> {
     let (observation, spec) = (&evaluation.observation, session.spec());
     let mut plan = Change::Up(1).plan(observation, spec, &evaluation.policy, CONFIRMED)?;
     plan.requests
@@ -107,7 +107,8 @@ fn preview(evaluation: &Evaluation, session: &Session, style: Style) -> Result<P
         |price: Price| format!("That costs about ${:.2} an hour, billed by the second.", price.hourly.max(0.01));
     let price = observation.clone_price(spec).map_or_else(|| "Its price is unknown.".to_owned(), price);
     let preview = Preview::new(&plan, style);
-    Ok(Preview { text: format!("{}As soon as it is healthy, it is removed again. {price}\n", preview.text), ..preview })
+    let when = if measures_reads { "Up to two minutes after" } else { "As soon as" };
+    Ok(Preview { text: format!("{}{when} it is healthy, it is removed again. {price}\n", preview.text), ..preview })
 }
 
 /// Adds a clone and removes exactly this one, even if its addition fails. Fails if no clone was created, or after a signal.
