@@ -38,7 +38,7 @@ pub enum State {
 
 /// A droplet.
 #[expect(clippy::struct_excessive_bools, reason = "independent properties")]
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Droplet {
     /// Its id.
     pub id: u64,

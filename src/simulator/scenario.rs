@@ -334,9 +334,18 @@ impl Default for MetricsConfig {
 }
 
 /// How late changes become visible.
-#[derive(Debug, Clone, Copy, PartialEq, Default, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ConsistencyConfig {
+    /// How old the data of a late read is.
+    #[serde(deserialize_with = "required::deserialize")]
+    pub lag: Duration,
+    /// The share by which that is shorter at random, from 0 to 1.
+    pub lag_jitter: f64,
+    /// The share of reads that are late.
+    pub late_share: f64,
+    /// The reads that can be late.
+    pub late_reads: LateReads,
     /// How old the data in a list by tag is.
     #[serde(deserialize_with = "required::deserialize")]
     pub list_lag: Duration,
@@ -346,6 +355,38 @@ pub struct ConsistencyConfig {
     /// How long a new tag cannot be added to droplets.
     #[serde(deserialize_with = "required::deserialize")]
     pub tag_usable_after: Duration,
+}
+
+impl Default for ConsistencyConfig {
+    fn default() -> Self {
+        Self {
+            lag: Duration::ZERO,
+            lag_jitter: 0.0,
+            late_share: 1.0,
+            late_reads: LateReads::All,
+            list_lag: Duration::ZERO,
+            droplet_found_after: Duration::ZERO,
+            tag_usable_after: Duration::ZERO,
+        }
+    }
+}
+
+/// The kinds of reads that can be late.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LateReads {
+    /// All of the following.
+    All,
+    /// A droplet by its ID.
+    ById,
+    /// Lists of droplets and snapshots.
+    Lists,
+    /// Tags and their counts.
+    Tags,
+    /// Actions.
+    Actions,
+    /// Load balancers.
+    LoadBalancers,
 }
 
 /// The response times of the API.

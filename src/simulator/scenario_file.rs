@@ -110,6 +110,8 @@ impl Scenario {
             ("boot.vanish", self.boot.vanish),
             ("boot.sick", self.boot.sick),
             ("metrics.silent", self.metrics.silent),
+            ("consistency.late_share", self.consistency.late_share),
+            ("consistency.lag_jitter", self.consistency.lag_jitter),
         ];
         let others = self.droplets.iter().flat_map(|it| [("droplets.cpu", it.cpu), ("droplets.disk", it.disk)]);
         if let Some((key, value)) = shares.into_iter().chain(others).find(|(_, value)| !is_share(*value)) {

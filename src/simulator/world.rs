@@ -5,12 +5,13 @@ mod balancers;
 mod droplets;
 mod images;
 mod invoice;
+mod lag;
 mod manual;
 mod past;
 mod start;
 mod tags;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -99,6 +100,8 @@ pub struct World {
     /// The cluster's load balancer is the last one.
     balancers: Vec<Balancer>,
     actions: Vec<Action>,
+    /// The earlier states that late reads show, oldest first.
+    replicas: VecDeque<lag::Replica>,
     last_id: u64,
     workload: Workload,
     load_factor: f64,
@@ -235,7 +238,8 @@ impl World {
         admission: &Admission,
         mut call: impl FnMut(&mut Self) -> Result<T, ApiError>,
     ) -> Result<T, ApiError> {
-        let mut result = call(self);
+        let lag_ms = self.choose_lag(&admission.call);
+        let mut result = self.as_before(lag_ms, &mut call);
         if admission.fault == ApiFault::Duplicated {
             result = call(self).or(result);
         }

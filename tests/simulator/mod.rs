@@ -2,6 +2,7 @@
 
 mod faults;
 mod gate;
+mod lag;
 mod past;
 mod resources;
 mod same_world;

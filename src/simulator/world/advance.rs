@@ -31,6 +31,7 @@ impl World {
     }
 
     fn step(&mut self, to_ms: i64) {
+        self.replicate();
         self.now_ms = to_ms;
         let interval_ms = i64::try_from(self.droplets.len() / DROPLETS_PER_MS).unwrap_or(i64::MAX);
         if to_ms - self.updated_ms < interval_ms && to_ms != self.next_sample_ms {

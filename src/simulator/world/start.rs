@@ -1,6 +1,6 @@
 //! Creates the account of a scenario.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::droplets::DEFAULT_VPC;
@@ -43,6 +43,7 @@ impl World {
             unfinished_images: Vec::new(),
             balancers: Vec::new(),
             actions: Vec::new(),
+            replicas: VecDeque::new(),
             last_id: 3_164_000,
             workload,
             load_factor: 1.0,
