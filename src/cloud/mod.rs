@@ -1,7 +1,8 @@
 //! The interface to a cloud: the trait [`Cloud`] and its errors. `digitalocean` implements it over HTTP, and `simulator`
-//! in memory.
+//! in memory. `consistent` wraps either, so that reads show the writes before them.
 
 mod clock;
+mod consistent;
 pub mod digitalocean;
 mod error;
 mod recent_requests;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use clock::{Clock, ServerClock, SystemClock, WrongClock};
+pub(crate) use consistent::ConsistentCloud;
 pub use error::{CloudError, CloudErrorKind};
 #[doc(hidden)]
 pub use recent_requests::RecentRequests as RequestLog;

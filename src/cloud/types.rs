@@ -128,7 +128,7 @@ impl NewLoadBalancer {
 }
 
 /// The id of a droplet action.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(transparent)]
 pub struct ActionId(pub u64);
 

@@ -223,6 +223,11 @@ impl Timing {
         self.health + self.metrics_step * 2
     }
 
+    /// The longest time by which a read may be late. The rest of `attach` is left for the change itself.
+    pub(crate) fn longest_lag(&self) -> Duration {
+        self.attach * 2 / 3
+    }
+
     /// The longest time that an operation takes, including its undo, while the API responds.
     #[must_use]
     pub fn longest_operation(&self) -> Duration {
