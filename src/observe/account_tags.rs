@@ -1,7 +1,7 @@
 //! The account's tags that no droplet has: the history of releases, and what the base droplet has lost. They are read when the state on
 //! the base droplet changes, and otherwise rarely.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use tokio::time::timeout;
 
 use super::resolve::CACHE_DURATION;
-use crate::cloud::{Cloud, CloudError};
+use crate::cloud::{Cloud, CloudError, ConsistentCloud};
 use crate::cluster::{ClusterSpec, Droplet, Pause, Release, ReleaseRecord, TemporaryLimits, elapsed, parse_releasing};
 
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -21,7 +21,8 @@ pub struct AccountTags {
     is_known: bool,
     /// The state on the droplets at that time.
     attached: BTreeSet<String>,
-    unused: Arc<[String]>,
+    /// All state in the account, with whether a droplet has it.
+    all: Arc<BTreeMap<String, bool>>,
 }
 
 impl AccountTags {
@@ -38,8 +39,8 @@ impl AccountTags {
     }
 
     /// Reads them unless that would delay a refresh. They are unknown after a failure.
-    pub async fn try_read(&mut self, cloud: &impl Cloud, spec: &ClusterSpec) {
-        let result = timeout(TIMEOUT, self.read(cloud, spec)).await;
+    pub async fn try_read(&mut self, cloud: &ConsistentCloud<impl Cloud>, spec: &ClusterSpec) {
+        let result = timeout(TIMEOUT + cloud.longest_wait(), self.read(cloud, spec)).await;
         if !self.is_known {
             tracing::debug!(?result, "cannot list the account's tags");
         }
@@ -47,8 +48,8 @@ impl AccountTags {
 
     pub async fn read(&mut self, cloud: &impl Cloud, spec: &ClusterSpec) -> Result<(), CloudError> {
         (self.tried_at, self.is_known) = (Some(cloud.clock().now()), false);
-        let unused = cloud.tags().await?.into_iter().filter(|tag| tag.droplets == 0).map(|tag| tag.name);
-        self.unused = unused.filter(|tag| is_state(tag, spec)).collect();
+        let state = cloud.tags().await?.into_iter().filter(|tag| is_state(&tag.name, spec));
+        self.all = Arc::new(state.map(|tag| (tag.name, tag.droplets > 0)).collect());
         self.is_known = true;
         Ok(())
     }
@@ -61,7 +62,13 @@ impl AccountTags {
 
     /// The tags that no droplet has. Empty if they could not be read.
     pub fn unused(&self) -> Vec<String> {
-        self.unused.iter().filter(|tag| self.is_known && !self.attached.contains(*tag)).cloned().collect()
+        let unused = self.all.iter().filter(|(_, is_used)| self.is_known && !**is_used).map(|(tag, _)| tag);
+        unused.filter(|tag| !self.attached.contains(*tag)).cloned().collect()
+    }
+
+    /// Returns true if the list is older than the droplets, so that it must not be cached.
+    pub fn is_outdated(&self) -> bool {
+        self.is_known && self.attached.iter().any(|tag| !self.all.contains_key(tag))
     }
 }
 

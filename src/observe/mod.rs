@@ -53,7 +53,7 @@ use schedule::FetchSchedule;
 use trial::TrialReader;
 pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
 
-use crate::cloud::{Cloud, CloudError};
+use crate::cloud::{Cloud, CloudError, ConsistentCloud};
 use crate::cluster::{ClusterSpec, DropletId, Metric, Observation, Series};
 
 /// Requests for metrics that run in parallel. With fewer, the first refresh of a cluster would take many round trips.
@@ -76,7 +76,7 @@ pub struct MetricSelection {
 
 /// Reads one cluster repeatedly.
 pub struct Observer<C> {
-    cloud: Arc<C>,
+    cloud: Arc<ConsistentCloud<C>>,
     spec: Arc<ClusterSpec>,
     selection: MetricSelection,
     names: NameCache,
@@ -103,7 +103,7 @@ impl<C: Cloud> Observer<C> {
     #[must_use]
     pub fn new(cloud: Arc<C>, spec: Arc<ClusterSpec>, selection: MetricSelection) -> Self {
         Self {
-            cloud,
+            cloud: Arc::new(ConsistentCloud::new(cloud, &spec.timing)),
             spec,
             schedule: FetchSchedule::default(),
             samples: Samples::default(),
@@ -157,7 +157,17 @@ impl<C: Cloud> Observer<C> {
     /// The same observer with another handle to the account.
     #[must_use]
     pub fn with_cloud(self, cloud: Arc<C>) -> Self {
+        Self { cloud: Arc::new(self.cloud.with_client(cloud)), ..self }
+    }
+
+    /// The same observer, whose reads show the writes of this handle.
+    pub(crate) fn with_writes_of(self, cloud: Arc<ConsistentCloud<C>>) -> Self {
         Self { cloud, ..self }
+    }
+
+    /// The handle for writes that this observer and its forks have to show.
+    pub(crate) fn cloud(&self) -> &Arc<ConsistentCloud<C>> {
+        &self.cloud
     }
 
     /// The history that has been fetched.

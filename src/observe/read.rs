@@ -10,7 +10,9 @@ use super::assemble::{assemble, read_release};
 use super::trial::Unread;
 use super::{Observer, health, resolve, trial};
 use crate::cloud::{Cloud, CloudError, Window};
-use crate::cluster::{ClusterSpec, Droplet, DropletId, Health, LostTags, Member, Observation, Role, legacy};
+use crate::cluster::{
+    ClusterSpec, Droplet, DropletId, Health, LostTags, Member, Observation, OperationTag, Role, elapsed, legacy,
+};
 
 /// How often clones are searched for that only a tag of version `2f7c62e` leads to.
 const LEGACY_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
@@ -46,8 +48,8 @@ impl<C: Cloud> Observer<C> {
         (self.base, observation.requests_left) = (observation.base, Some(cloud.usage().hour_left));
         let unused = self.tags.unused();
         observation.lost = LostTags::find(&unused, &observation, &spec);
-        if observation.lost != LostTags::default() {
-            // It can be settled without a change on the base droplet.
+        // A loss can be settled without a change on the base droplet.
+        if observation.lost != LostTags::default() || self.tags.is_outdated() {
             self.tags.expire();
         }
         read_release(&mut observation, &unused, &spec);
@@ -124,14 +126,21 @@ impl<C: Cloud> Observer<C> {
 async fn read_droplets(cloud: &impl Cloud, spec: &ClusterSpec, is_large: bool) -> Result<Vec<Droplet>, CloudError> {
     let ownership = spec.ownership_tag();
     let tagged = cloud.droplets(&spec.tag);
-    let (mut droplets, clones) = if is_large {
+    let (mut droplets, mut clones) = if is_large {
         // The list of clones takes several requests, and is only needed if some clones are not in the first list.
         let (tagged, clones) = future::try_join(tagged, cloud.count_tagged(&ownership)).await?;
         let known = tagged.iter().filter(|droplet| droplet.is_owned(spec)).count();
-        (tagged, if clones == known as u64 { Vec::new() } else { cloud.droplets(&ownership).await? })
+        // A count that is late can lack a new clone, and so hide one without the cluster's tag.
+        let is_new = |droplet: &Droplet| elapsed(droplet.created_at, cloud.clock().now()) < spec.timing.longest_lag();
+        let is_complete = clones == known as u64 && !tagged.iter().any(is_new);
+        (tagged, if is_complete { Vec::new() } else { cloud.droplets(&ownership).await? })
     } else {
         future::try_join(tagged, cloud.droplets(&ownership)).await?
     };
+    // If the lists disagree about the cluster's tag, one of them is late. Then the clone must not count as serving.
+    for clone in clones.iter_mut().filter(|clone| !clone.tags.iter().any(|tag| OperationTag::is_unfinished(tag))) {
+        clone.tags.retain(|tag| !tag.eq_ignore_ascii_case(&spec.tag));
+    }
     add_missing(&mut droplets, clones);
     Ok(droplets)
 }

@@ -10,7 +10,7 @@ use super::lease::{Lease, RETRY_AFTER, host_name};
 use super::result::{DropletResult, Stop};
 use super::work::DropletWork;
 use super::{Change, CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions};
-use crate::cloud::{Cloud, CloudError};
+use crate::cloud::{Cloud, CloudError, ConsistentCloud};
 use crate::cluster::{
     ClusterSpec, Droplet, DropletId, FailureClass, LabelledSeries, Marker, Member, Nonce, Observation, OperationTag,
     RecordedReason, ScalingRecord,
@@ -40,7 +40,7 @@ pub(super) struct Reader<C> {
 
 /// A running operation.
 pub(super) struct Run<C> {
-    pub cloud: Arc<C>,
+    pub cloud: Arc<ConsistentCloud<C>>,
     pub spec: Arc<ClusterSpec>,
     /// The configured policy.
     pub policy: Arc<Policy>,
@@ -52,7 +52,7 @@ pub(super) struct Run<C> {
     /// Held by the clone of a release that starts next.
     pub turn: AsyncMutex<()>,
     /// The lock on the cluster, once the operation has something to change.
-    pub lease: OnceLock<Lease<C>>,
+    pub lease: OnceLock<Lease<ConsistentCloud<C>>>,
     /// The marker that it has written.
     pub marker: OnceLock<Marker>,
     /// The tag of its scaling record.
@@ -204,7 +204,7 @@ impl<C: Cloud> Run<C> {
         if created.is_empty() {
             return true;
         }
-        let listed = timeout(self.spec.timing.attach, self.cloud.droplets(&self.spec.tag)).await;
+        let listed = timeout(self.spec.timing.attach, self.cloud.client().droplets(&self.spec.tag)).await;
         let has_all = |droplets: Vec<_>| created.iter().all(|id| droplets.iter().any(|d: &Droplet| d.id == *id));
         listed.is_ok_and(|response| response.is_ok_and(has_all))
     }

@@ -53,18 +53,25 @@ impl<C: Cloud> Scaler<C> {
 
     /// Keeps the lock while an operation works, until it ends or is interrupted.
     async fn supervise(&self, run: &Run<C>) -> Vec<DropletResult> {
-        let mut stop = self.stop.subscribe();
         let (running, ended) = oneshot::channel();
         let work = async move {
             let _running = running;
-            tokio::select! {
-                biased;
-                _ = stop.wait_for(|stop| *stop) => Err(interrupted(run.operation.kind())),
-                results = run.work() => results,
-            }
+            let results = self.unless_stopped(run.work()).await;
+            let results = results.unwrap_or_else(|| Err(interrupted(run.operation.kind())));
+            let results = results.unwrap_or_else(|stop| vec![Err(stop)]);
+            self.unless_stopped(conclude(run, &results)).await;
+            results
         };
-        let (results, ()) = tokio::join!(Box::pin(work), run.keep_lock(ended));
-        results.unwrap_or_else(|stop| vec![Err(stop)])
+        tokio::join!(Box::pin(work), run.keep_lock(ended)).0
+    }
+
+    async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let mut stop = self.stop.subscribe();
+        tokio::select! {
+            biased;
+            _ = stop.wait_for(|stop| *stop) => None,
+            result = work => Some(result),
+        }
     }
 
     fn start(&self, observer: Observer<C>, operation: Operation, report: Reporter) -> Run<C> {
@@ -78,13 +85,14 @@ impl<C: Cloud> Scaler<C> {
             outcome: None,
             ended_at: None,
         };
+        let cloud = Arc::new(observer.cloud().with_client(Arc::clone(&self.cloud)).strict());
         Run {
-            cloud: Arc::clone(&self.cloud),
+            reader: AsyncMutex::new(Reader { observer: observer.with_writes_of(Arc::clone(&cloud)), last: None }),
+            cloud,
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),
             operation,
             nonce,
-            reader: AsyncMutex::new(Reader { observer, last: None }),
             health_checks: AsyncMutex::default(),
             turn: AsyncMutex::default(),
             lease: OnceLock::new(),
@@ -98,12 +106,9 @@ impl<C: Cloud> Scaler<C> {
         }
     }
 
-    /// Ends an operation: writes the backoff if it achieved nothing, deletes marker and scaling record if it changed nothing, releases the
-    /// lock, and reports the outcome.
+    /// Ends an operation: deletes marker and scaling record if it changed nothing, releases the lock, and reports the outcome. It waits for
+    /// no late response, since the program may have to stop.
     async fn finish(&self, run: &Run<C>, results: Vec<DropletResult>) -> OperationState {
-        if run.operation.kind().is_scaling && !*self.stop.borrow() {
-            update_backoff(run, &results).await;
-        }
         if lock(&run.remains).is_empty() {
             let marker = run.marker.get().map(|marker| marker.tag(&run.spec.clone_prefix));
             for tag in marker.iter().chain(run.record_tag.get()) {
@@ -116,6 +121,16 @@ impl<C: Cloud> Scaler<C> {
             lease.release().await;
         }
         run.end(summarize(&results))
+    }
+}
+
+/// Does what the next holder of the lock relies on.
+async fn conclude<C: Cloud>(run: &Run<C>, results: &[DropletResult]) {
+    if run.operation.kind().is_scaling {
+        update_backoff(run, results).await;
+    }
+    if run.base().is_some() {
+        run.start().noting_delay(run.cloud.settle_load_balancer()).await;
     }
 }
 

@@ -11,7 +11,7 @@ use super::run::lock;
 use super::work::DropletWork;
 use super::{Change, Phase, Plan};
 use crate::cloud::Cloud;
-use crate::cluster::{FailureClass, Lock, Marker, Observation, Pause, TemporaryLimits, elapsed};
+use crate::cluster::{FailureClass, Lock, Marker, Observation, Pause, Role, TemporaryLimits, elapsed};
 use crate::policy::Refusal;
 
 impl<C: Cloud> DropletWork<'_, C> {
@@ -31,10 +31,10 @@ impl<C: Cloud> DropletWork<'_, C> {
         };
         let lease =
             || Lease::new(Arc::clone(&self.run.cloud), Arc::clone(&self.run.spec), base, self.run.nonce.clone());
-        let base_tags = self.run.lease.get_or_init(lease).acquire().await?;
+        let base_tags = self.noting_delay(self.run.lease.get_or_init(lease).acquire()).await?;
         self.check_pause(&base_tags)?;
-        // A list that shows this lock also shows the last release that was written before it.
-        let is_current = |seen: &Observation| !is_release || seen.locks.iter().any(|lock| lock.nonce == self.run.nonce);
+        // A list that shows this lock also shows what earlier operations have written.
+        let is_current = |seen: &Observation| seen.locks.iter().any(|lock| lock.nonce == self.run.nonce);
         let mut observation = self.read_cluster_until(is_current).await?;
         for tag in &observation.lost.restorable {
             self.tag(tag, base).await?;
@@ -47,6 +47,10 @@ impl<C: Cloud> DropletWork<'_, C> {
         current.locks.retain(|lock| !is_withdrawn(lock));
         current.limits = TemporaryLimits::parse_all(&self.run.spec.clone_prefix, &base_tags);
         let planned = self.run.plan(&observation, self.run.plan_options())?;
+        let droplets = planned.existing().iter().filter_map(|planned| observation.member(planned.droplet));
+        for member in droplets.filter(|member| member.role == Role::Clone) {
+            self.run.cloud.remember(&member.droplet);
+        }
         Ok((observation, planned))
     }
 
@@ -70,10 +74,11 @@ impl<C: Cloud> DropletWork<'_, C> {
     ) -> Result<Arc<Observation>, Stop> {
         let deadline = Instant::now() + self.run.spec.timing.attach;
         loop {
+            let is_last = Instant::now() >= deadline;
             let observation = self.read_cluster().await?;
             if is_current(&observation) {
                 return Ok(observation);
-            } else if Instant::now() >= deadline {
+            } else if is_last {
                 return Err(Stop::failed(FailureClass::Api, "the list of droplets does not show their current tags"));
             }
             sleep(self.run.spec.timing.step_poll).await;
@@ -94,13 +99,15 @@ impl<C: Cloud> DropletWork<'_, C> {
         loop {
             self.check_lock().await?;
             let started_at = Instant::now();
-            let observation = match self.run.operation.change {
-                Change::Up(_) => reader.observer.read().await,
-                Change::Deploy(_) if lock(&self.run.state).droplet().is_some() => reader.observer.read().await,
-                Change::Deploy(_) => Box::pin(reader.observer.read_for_release()).await,
-                _ => reader.observer.read_with_health().await,
+            let read = async {
+                match self.run.operation.change {
+                    Change::Up(_) => reader.observer.read().await,
+                    Change::Deploy(_) if lock(&self.run.state).droplet().is_some() => reader.observer.read().await,
+                    Change::Deploy(_) => Box::pin(reader.observer.read_for_release()).await,
+                    _ => reader.observer.read_with_health().await,
+                }
             };
-            match observation {
+            match self.noting_delay(read).await {
                 Ok(observation) => {
                     let observation = Arc::new(observation);
                     reader.last = Some((started_at, Arc::clone(&observation)));

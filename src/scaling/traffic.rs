@@ -40,7 +40,7 @@ impl<C: Cloud> DropletWork<'_, C> {
     pub async fn attach(&self, balancer: &LoadBalancer, droplet: &Droplet) -> Result<(), Stop> {
         let (id, ids) = (droplet.id, [droplet.id]);
         let attached = match &balancer.membership {
-            Membership::ById if balancer.has(id) => Ok(()),
+            // Also if it is listed, since that can be older than its detaching by an interrupted operation.
             Membership::ById => self.change(|| self.run.cloud.attach(&balancer.id, &ids)).await,
             // Most clones have had the tag since they were created, but an interrupted removal may have taken it away.
             Membership::ByTag(tag) if droplet.has_tag(tag) => Ok(()),

@@ -68,6 +68,17 @@ impl<C: Cloud> DropletWork<'_, C> {
         }
     }
 
+    /// Awaits a read, and adds a note if that waits for a late API.
+    pub async fn noting_delay<T>(&self, read: impl Future<Output = T>) -> T {
+        let mut read = Box::pin(read);
+        tokio::select! {
+            biased;
+            () = self.run.cloud.delayed() => self.note("waiting for DigitalOcean to show a change"),
+            response = &mut read => return response,
+        }
+        read.await
+    }
+
     /// Reports the id of the clone.
     pub fn set_droplet(&self, id: DropletId) {
         self.change_progress(|clone| clone.droplet = Some(id));
@@ -124,7 +135,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         loop {
             self.check_lock().await?;
             let is_last = Instant::now() >= deadline;
-            let last_error = match check(request().await) {
+            let last_error = match check(self.noting_delay(request()).await) {
                 Ok(Some(accepted)) => return Ok(Some(accepted)),
                 Ok(None) => None,
                 Err(error) if error.is_transient() => {

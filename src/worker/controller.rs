@@ -9,7 +9,7 @@ use super::drains::{Drains, clones_to_drain};
 use super::operation::OperationRunner;
 use super::presence::announce;
 use super::upgrade::{Upgrade, adopt_former_clones};
-use crate::cloud::{ApiRequest, Cloud, CloudError};
+use crate::cloud::{ApiRequest, Cloud, CloudError, ConsistentCloud};
 use crate::cluster::{
     ClusterSpec, LiveLoad, Member, Metric, Observation, OperationTag, Series, parse_releasing, short_list,
 };
@@ -167,6 +167,11 @@ impl<C: Cloud> Controller<C> {
         Self { journal, ..self }
     }
 
+    /// Shares its writes with this handle, and shows those of the handle.
+    pub(crate) fn with_writes_of(self, cloud: Arc<ConsistentCloud<C>>) -> Self {
+        Self { observer: self.observer.with_writes_of(cloud), ..self }
+    }
+
     /// Starts with the requests that the forecast needs, and gives the current ones to `save` after each evaluation.
     #[must_use]
     pub fn with_requests(self, requests: Series, save: impl Fn(&Series) + Send + Sync + 'static) -> Self {
@@ -235,7 +240,9 @@ impl<C: Cloud> Controller<C> {
         if !self.must_upgrade {
             return false;
         }
-        let upgrade = adopt_former_clones(&*self.cloud, &self.spec, observation, &self.journal, &self.nonces).await;
+        let upgrade =
+            adopt_former_clones(&self.observer.cloud().strict(), &self.spec, observation, &self.journal, &self.nonces)
+                .await;
         self.must_upgrade = upgrade == Upgrade::Delayed;
         upgrade == Upgrade::Complete { has_adopted: true }
     }

@@ -68,7 +68,8 @@ impl<C: Cloud> Controller<C> {
             is_needed
         });
         for clone in clones {
-            let (cloud, spec, droplet) = (Arc::clone(&self.cloud), Arc::clone(&self.spec), clone.droplet.clone());
+            let (cloud, spec, droplet) =
+                (Arc::clone(self.observer.cloud()), Arc::clone(&self.spec), clone.droplet.clone());
             // After an error of the API, the next refresh asks again.
             let ask = async move {
                 let answer = ask_if_idle(&*cloud, &spec, &droplet).await.unwrap_or(DrainAnswer::Busy);

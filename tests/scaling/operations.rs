@@ -149,8 +149,7 @@ async fn a_new_droplet_that_cannot_be_found_for_a_moment_is_not_forgotten() {
         });
     });
     let up = bench.up().await;
-    assert!(text(up.outcome.as_ref()).contains("disappeared"), "{up:#?}");
-    bench.settle().await;
+    assert!(up.outcome.as_ref().is_some_and(Outcome::is_done), "{up:#?}");
     assert_eq!(bench.names(), ["web001", "web002"]);
     bench.check_settled("found again");
 }

@@ -80,11 +80,11 @@ fn requests(droplet: &Droplet, balancer: &LoadBalancer, spec: &ClusterSpec) -> V
         requests.push(ApiRequest::tag_droplet(&spec.tag, id));
     }
     match &balancer.membership {
-        Membership::ById if !balancer.has(id) => requests.push(ApiRequest::attach(&balancer.id, &[id])),
+        Membership::ById => requests.push(ApiRequest::attach(&balancer.id, &[id])),
         Membership::ByTag(tag) if !droplet.has_tag(tag) && *tag != spec.tag => {
             requests.extend(ApiRequest::add_tag(tag, id));
         }
-        _ => {}
+        Membership::ByTag(_) => {}
     }
     if droplet.has_tag(DETACHED_TAG) {
         requests.extend([PROTECT_TAG, DETACHED_TAG].map(|tag| ApiRequest::untag_droplet(tag, id)));
