@@ -2,7 +2,8 @@
 //! the others for at most five minutes.
 //!
 //! Two controllers may write their locks at the same moment. Each waits a little and reads the tags back: the later one
-//! sees the earlier one and withdraws. A controller continues only when its lock is the only one.
+//! sees the earlier one and withdraws. A controller continues only when its lock is the only one. A late response that shows its own lock
+//! also shows those before it, as long as tags appear in the order in which they were written.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -62,12 +63,18 @@ impl<C: Cloud> Lease<C> {
             }
             sleep(self.spec.timing.step_poll).await;
         }
-        let deadline = Instant::now() + Phase::Lock.deadline(&self.spec.timing);
+        let (first_read, mut deadline) = (Instant::now(), None);
+        let patience = Phase::Lock.deadline(&self.spec.timing);
         loop {
             // After this wait we see every lock that was written before ours, and later ones see ours.
             sleep(self.spec.timing.lock_settle).await;
-            let in_time = Instant::now() < deadline;
-            let tags = match self.cloud.droplet(self.base).await {
+            let response = self.cloud.droplet(self.base).await;
+            if response.as_ref().is_ok_and(|base| base.has_tag(&own.tag(&self.spec.clone_prefix))) {
+                // Another controller sees our lock as late as we did, and we see its withdrawal as late again.
+                deadline.get_or_insert(first_read + patience + first_read.elapsed() * 2);
+            }
+            let in_time = Instant::now() < deadline.unwrap_or(first_read + patience);
+            let tags = match response {
                 Ok(base) => base.tags,
                 Err(error) if error.is_transient() && in_time => continue,
                 Err(error) => return Err(error.into()),
@@ -75,10 +82,11 @@ impl<C: Cloud> Lease<C> {
             if let Some(tag) = tags.iter().find(|tag| is_unknown_tag(tag)).cloned() {
                 return Err(Refusal::from(Problem::UnknownTag { tag }).into());
             }
-            let locks = self.live_locks(&tags);
+            let locks = self.live_locks(&tags, own.at);
             match locks.iter().find(|lock| **lock != own) {
                 None if locks.contains(&own) => {
                     self.written().at = Some(written_at);
+                    self.renew().await;
                     return Ok(tags);
                 }
                 None if in_time => {}
@@ -90,10 +98,11 @@ impl<C: Cloud> Lease<C> {
         }
     }
 
-    fn live_locks(&self, tags: &[String]) -> Vec<Lock> {
+    /// The tags may be as old as `since`. A lock that was valid then may have been renewed.
+    fn live_locks(&self, tags: &[String], since: Timestamp) -> Vec<Lock> {
         let now = self.cloud.clock().now();
         let locks = tags.iter().filter_map(|tag| Lock::parse(&self.spec.clone_prefix, tag));
-        locks.filter(|lock| !lock.is_expired(now)).collect()
+        locks.filter(|lock| !lock.is_expired(now) || !lock.is_expired(since)).collect()
     }
 
     async fn write(&self, lock: &Lock) -> Result<(), CloudError> {
