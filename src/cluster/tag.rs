@@ -35,6 +35,9 @@ pub(crate) const ROLLING_TAG: &str = "dropscale-rolling";
 /// The drain command of this clone failed when it last ran.
 pub(crate) const DRAIN_FAILED_TAG: &str = "dropscale-drain-failed";
 
+/// The start of the tag that a clone gets before the last check of its removal.
+const LAST_CHECK: &str = "dropscale-check:";
+
 /// A droplet with this tag is never removed.
 pub const PROTECT_TAG: &str = "dropscale:protect";
 
@@ -44,7 +47,7 @@ pub const DETACHED_TAG: &str = "dropscale-detached";
 /// Returns true for the tags in which dropscale and `scale.go` store their state. Users must not choose them for a cluster.
 #[must_use]
 pub fn is_reserved_tag(tag: &str) -> bool {
-    let starts = ["dropscale:", "dropscale-release:", RECORD, REPLACES, SERVING, SEEN, LOG, "scaling-"];
+    let starts = ["dropscale:", "dropscale-release:", RECORD, REPLACES, SERVING, SEEN, LOG, LAST_CHECK, "scaling-"];
     starts.iter().any(|start| tag.starts_with(start))
         || [DETACHED_TAG, DRAIN_FAILED_TAG, RETIRED_TAG, ROLLING_TAG].contains(&tag)
 }
@@ -316,6 +319,15 @@ impl OperationTag {
     /// The tag of a clone that finishes its jobs. Earlier versions would remove one with a draining tag at once.
     pub(crate) fn finishing(&self) -> String {
         format!("dropscale:finishing:{}:{}", self.at.as_second(), self.nonce)
+    }
+
+    /// The tag that proves that a response about a clone is current. It means nothing to other operations.
+    pub(crate) fn last_check(&self) -> String {
+        format!("{LAST_CHECK}{}:{}", self.at.as_second(), self.nonce)
+    }
+
+    pub(crate) fn parse_last_check(tag: &str) -> Option<Self> {
+        Self::parse(tag.strip_prefix(LAST_CHECK)?)
     }
 
     /// Returns true for the tag of a clone that is being added or removed.

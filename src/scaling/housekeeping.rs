@@ -18,7 +18,7 @@ pub async fn delete_tags(cloud: &impl Cloud, tags: &[String]) -> Result<(), Clou
     Ok(())
 }
 
-/// The expired tags on the base droplet. Every operation leaves some, and a later one deletes them.
+/// The expired tags on the cluster's droplets. Every operation leaves some, and a later one deletes them.
 #[must_use]
 pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<String> {
     let prefix = &spec.clone_prefix;
@@ -41,7 +41,11 @@ pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Poli
     let earlier = observation.presences.split_last().map_or(&[][..], |(_, earlier)| earlier);
     let is_over = |presence: &&Presence| elapsed(presence.at, observation.at) > Presence::EXPIRY;
     let presences = earlier.iter().filter(is_over).map(|presence| presence.tag(prefix));
-    markers.chain(locks).chain(backoffs).chain(pauses).chain(limits).chain(presences).collect()
+    // An interrupted removal leaves one on a clone that may be kept.
+    let unlocked = observation.members.iter().filter(|_| observation.lock().is_none());
+    let checks =
+        unlocked.flat_map(|member| &member.droplet.tags).filter(|tag| OperationTag::parse_last_check(tag).is_some());
+    markers.chain(locks).chain(backoffs).chain(pauses).chain(limits).chain(presences).chain(checks.cloned()).collect()
 }
 
 /// Markers are kept for the cooldown, and as long as samples from before the scaling must be left out of the averages.
@@ -59,7 +63,8 @@ pub fn has_recent_unused_tags(all: &[TagSummary], spec: &ClusterSpec) -> bool {
 fn written_at(tag: &str, prefix: &str) -> Option<Timestamp> {
     let operation = OperationTag::parse_pending(tag)
         .or_else(|| OperationTag::parse_draining(tag))
-        .or_else(|| OperationTag::parse_finishing(tag));
+        .or_else(|| OperationTag::parse_finishing(tag))
+        .or_else(|| OperationTag::parse_last_check(tag));
     operation
         .map(|operation| operation.at)
         .or_else(|| Lock::parse(prefix, tag).map(|lock| lock.at))
@@ -84,7 +89,9 @@ pub fn unused_tags(all: &[TagSummary], spec: &ClusterSpec, policy: &Policy, now:
             || Marker::parse(prefix, tag).is_some_and(|marker| marker.is_in_future(now))
             || tag == DRAIN_FAILED_TAG
     };
-    let unused = all.iter().filter(|tag| tag.droplets == 0 && is_unused(&tag.name)).map(|tag| tag.name.clone());
+    // A droplet that has left the cluster can still have the tag of a last check.
+    let is_free = |tag: &&TagSummary| tag.droplets == 0 || OperationTag::parse_last_check(&tag.name).is_some();
+    let unused = all.iter().filter(is_free).filter(|tag| is_unused(&tag.name)).map(|tag| tag.name.clone());
     let records = ScalingRecord::parse_all(prefix, all.iter().map(|tag| tag.name.as_str()));
     unused.chain(ScalingRecord::expired(&records, now).iter().map(|entry| entry.tag(prefix))).collect()
 }

@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::cloud::{Cloud, CloudError, DropletAction};
 use crate::cluster::{
-    ClusterSpec, Droplet, DropletId, DropletStatus, FailureClass, LoadBalancer, Member, Membership, Observation,
-    elapsed,
+    ClusterSpec, Droplet, DropletId, DropletStatus, FailureClass, LoadBalancer, LoadBalancerId, Member, Membership,
+    Observation, elapsed,
 };
 use crate::policy::{NotRemovable, Refusal};
 use crate::scaling::Phase;
@@ -153,6 +153,15 @@ impl<C: Cloud> DropletWork<'_, C> {
             }
             self.wait(self.drain_time(balancer)).await?;
         }
+        self.with_fresh_reads(clone, self.shut_down_and_delete(clone, &place, has_detached)).await
+    }
+
+    async fn shut_down_and_delete(
+        &self,
+        clone: &TaggedClone,
+        place: &FormerPlace,
+        has_detached: &mut bool,
+    ) -> Result<(), Stop> {
         // The other droplets may have failed while it drained.
         if place.served {
             let observation = self.read_cluster().await?;
@@ -170,7 +179,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         if droplet.status != DropletStatus::Off {
             self.shut_down(clone).await?;
         }
-        self.delete(clone, balancer).await?;
+        self.delete(clone, place.balancer.as_ref()).await?;
         if let Some(operation) = droplet.finishing() {
             self.run.attempt(self.run.cloud.delete_tag(&operation.finishing())).await;
         }
@@ -262,11 +271,22 @@ impl<C: Cloud> DropletWork<'_, C> {
         };
         self.check_lock().await?;
         match balancer.membership {
+            Membership::ById if balancer.has(id) && (has_detached || self.run.is_recovery()) => {
+                self.ensure_attached(&balancer.id, id).await
+            }
             Membership::ById if balancer.has(id) => Ok(()),
             _ if !balancer.has(id) && !has_detached => Err(Stop::failed(FailureClass::Attach, "it had left before")),
             Membership::ById => Ok(self.run.cloud.attach(&balancer.id, &[id]).await?),
             Membership::ByTag(tag) => Ok(self.run.cloud.tag_droplet(&tag, id).await?),
         }
+    }
+
+    /// Attaches a clone that is listed, but may have left: a request can succeed in spite of an error, and show late.
+    async fn ensure_attached(&self, balancer: &LoadBalancerId, id: DropletId) -> Result<(), Stop> {
+        let Err(error) = self.run.cloud.attach(balancer, &[id]).await else { return Ok(()) };
+        self.note(format!("{error}; checking whether it has left"));
+        self.wait(self.run.spec.timing.longest_lag()).await?;
+        if self.run.cloud.load_balancer(balancer).await?.has(id) { Ok(()) } else { Err(error.into()) }
     }
 }
 

@@ -11,7 +11,7 @@ use super::result::{DropletResult, Stop, summarize};
 use super::run::{Remains, Run, lock};
 use super::{CloneProgress, Phase};
 use crate::cloud::{Cloud, CloudError};
-use crate::cluster::{Droplet, DropletId, FailureClass, LoadBalancer, Role, format_duration};
+use crate::cluster::{Droplet, DropletId, FailureClass, LoadBalancer, OperationTag, Role, format_duration};
 use crate::policy::{NotRemovable, Refusal};
 
 /// The more clones are in progress, the less often each of them is checked, so that requests are left for others.
@@ -189,10 +189,41 @@ impl<C: Cloud> DropletWork<'_, C> {
     pub async fn check_removable(&self, clone: &TaggedClone) -> Result<Option<Droplet>, Stop> {
         let Some(droplet) = self.read(|| self.run.cloud.droplet(clone.id)).await? else { return Ok(None) };
         self.require_removable(&droplet, clone)?;
+        self.require_shown(clone)?;
         if !droplet.has_tag(&clone.tag) {
             return Err(Refusal::NotRemovable { name: droplet.name, why: NotRemovable::Untagged }.into());
         }
         Ok(Some(droplet))
+    }
+
+    /// Fails if no response has shown a tag of this removal. Then they are too old to tell what a person wants.
+    fn require_shown(&self, clone: &TaggedClone) -> Result<(), Stop> {
+        let is_of_removal = |tag: &String| *tag == clone.tag || OperationTag::parse_last_check(tag).is_some();
+        let Some(tag) = self.run.cloud.missing_tags(clone.id).into_iter().find(is_of_removal) else { return Ok(()) };
+        let time = format_duration(self.run.spec.timing.longest_lag());
+        let text = format!("{} got the tag {tag}, but the API did not show it within {time}", clone.name);
+        Err(Stop::failed(FailureClass::Api, text))
+    }
+
+    /// Runs the last steps of a removal, whose reads must not be older than this call. A late one could lack a person's protection.
+    /// So the clone gets a new tag, which they have to show.
+    pub async fn with_fresh_reads(
+        &self,
+        clone: &TaggedClone,
+        steps: impl Future<Output = Result<(), Stop>>,
+    ) -> Result<(), Stop> {
+        // A droplet that is no longer ours must not be tagged.
+        if self.check_removable(clone).await?.is_none() {
+            return Ok(());
+        }
+        let tag = self.run.operation_tag(self.index).last_check();
+        let result = match self.tag(&tag, clone.id).await {
+            Ok(()) => Box::pin(steps).await,
+            Err(_) if matches!(self.check_removable(clone).await, Ok(None)) => Ok(()),
+            Err(stop) => Err(stop),
+        };
+        self.run.attempt(self.run.cloud.delete_tag(&tag)).await;
+        result
     }
 
     /// Like [`Self::check_removable`], for a clone that has no tag of the operation yet.

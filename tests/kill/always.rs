@@ -184,7 +184,9 @@ impl Checks {
         if old.is_attached != new.is_attached && !is_in_operation {
             return Some("was attached or detached without an operation");
         }
-        if !changed_tags.all(|tag| operation(tag).is_some() || (tag == TAG && is_in_operation)) {
+        let is_check =
+            |tag: &String| tag.starts_with("dropscale-check:") && (is_in_operation || old.tags.contains(tag));
+        if !changed_tags.all(|tag| operation(tag).is_some() || is_check(tag) || (tag == TAG && is_in_operation)) {
             return Some("lost or got a tag");
         }
         let is_abandoned = is_in_operation && !new.is_in_operation() && !new.is_attached;

@@ -192,7 +192,8 @@ pub fn marked_removal_requests(id: impl Display + Serialize + Copy, intake: Inta
         Intake::ByTag(_, tag) => requests.push(ApiRequest::untag_droplet(tag, id)),
         Intake::Jobs { .. } => {}
     }
-    requests.extend([ApiRequest::shut_down(id), ApiRequest::delete_droplet(id)]);
+    requests.extend(ApiRequest::add_tag("<check>", id));
+    requests.extend([ApiRequest::shut_down(id), ApiRequest::delete_droplet(id), ApiRequest::delete_tag("<check>")]);
     requests.extend(removal_tags(intake).rev().map(ApiRequest::delete_tag));
     requests
 }

@@ -287,7 +287,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         self.set_remains(Some(Remains::Visible));
         // One request can create two droplets. Recovery finds the second one by its tag.
         let oldest = found.and_then(|droplets| droplets.into_iter().min_by_key(|d| (d.created_at, d.id)));
-        oldest.map(|droplet| droplet.id).ok_or_else(|| {
+        oldest.inspect(|droplet| self.run.cloud.remember(droplet)).map(|droplet| droplet.id).ok_or_else(|| {
             let text =
                 format!("{error}. No droplet was found. If it appears later, dropscale will finish or remove it");
             Stop::failed(FailureClass::Api, text)
@@ -427,7 +427,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         if let Some(balancer) = &observation.load_balancer {
             self.detach(balancer, clone.id).await?;
         }
-        self.delete(clone, observation.load_balancer.as_ref()).await?;
+        self.with_fresh_reads(clone, self.delete(clone, observation.load_balancer.as_ref())).await?;
         self.enter(Phase::Cleanup);
         self.delete_pending_tag(clone).await;
         Ok(REMOVED)
