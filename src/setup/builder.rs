@@ -18,9 +18,6 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 /// The API reports health checks up to four minutes late.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// How often a resource is searched for after a create request without a response.
-pub(super) const SEARCHES: u32 = 8;
-
 /// The reason why a cluster is not complete.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum SetupError {
@@ -139,14 +136,24 @@ impl<'a, C: Cloud> Builder<'a, C> {
             Err(error) if error.may_have_succeeded() => error,
             created => return Ok(created?),
         };
-        let mut delays = Delays::default();
-        for _ in 0..SEARCHES {
+        Ok(self.search(&error, async || self.find_load_balancer(new).await).await?)
+    }
+
+    /// Searches for the result of a request without a response, for as long as lists can be late. Otherwise it would be created twice.
+    pub(super) async fn search<T>(
+        &self,
+        error: &CloudError,
+        find: impl AsyncFn() -> Result<Option<T>, CloudError>,
+    ) -> Result<T, CloudError> {
+        self.say(&format!("{error}. Checking whether the request has succeeded"));
+        let (started_at, mut delays) = (self.cloud.clock().now(), Delays::default());
+        while elapsed(started_at, self.cloud.clock().now()) < Timing::default().longest_lag() {
             delays.wait().await;
-            if let Some(balancer) = self.find_load_balancer(new).await? {
-                return Ok(balancer);
+            if let Some(found) = find().await? {
+                return Ok(found);
             }
         }
-        Err(error.into())
+        Err(error.clone())
     }
 
     async fn find_load_balancer(&self, new: &NewLoadBalancer) -> Result<Option<LoadBalancer>, CloudError> {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::builder::{Builder, Delays, SEARCHES, SetupError};
-use crate::cloud::{ActionId, ActionStatus, Cloud, CloudError, DropletAction};
+use super::builder::{Builder, Delays, SetupError};
+use crate::cloud::{ActionStatus, Cloud, CloudError, DropletAction};
 use crate::cluster::{Droplet, DropletId, DropletStatus, Image, elapsed, power_on_tag};
 
 /// How long DigitalOcean takes for a snapshot.
@@ -55,8 +55,9 @@ impl<C: Cloud> Builder<'_, C> {
             }
             match self.cloud.take_snapshot(droplet.id, name).await {
                 Err(error) if error.may_have_succeeded() => {
-                    let action = self.find_new_snapshot_action(droplet.id, &before).await?;
-                    break (action.ok_or(error)?, Some(name));
+                    let is_new = |action: &DropletAction| !before.iter().any(|known| known.id == action.id);
+                    let find = async || Ok(self.snapshot_actions(droplet.id).await?.into_iter().find(is_new));
+                    break (self.search(&error, find).await?.id, Some(name));
                 }
                 // A droplet can be off before its shutdown has ended.
                 Err(error) if error.is_transient() && elapsed(started_at, self.cloud.clock().now()) < BUSY_TIMEOUT => {
@@ -89,27 +90,10 @@ impl<C: Cloud> Builder<'_, C> {
         Ok(all.into_iter().filter(is_wanted).max_by_key(|image| (image.created_at, image.id)))
     }
 
-    async fn snapshot_actions(&self, droplet: DropletId) -> Result<Vec<DropletAction>, SetupError> {
+    async fn snapshot_actions(&self, droplet: DropletId) -> Result<Vec<DropletAction>, CloudError> {
         let mut actions = self.cloud.actions(droplet).await?;
         actions.retain(|action| action.kind == "snapshot");
         Ok(actions)
-    }
-
-    /// Searches for a snapshot action that did not exist before.
-    async fn find_new_snapshot_action(
-        &self,
-        droplet: DropletId,
-        before: &[DropletAction],
-    ) -> Result<Option<ActionId>, SetupError> {
-        let is_new = |action: &DropletAction| !before.iter().any(|known| known.id == action.id);
-        let mut delays = Delays::default();
-        for _ in 0..SEARCHES {
-            delays.wait().await;
-            if let Some(action) = self.snapshot_actions(droplet).await?.into_iter().find(is_new) {
-                return Ok(Some(action.id));
-            }
-        }
-        Ok(None)
     }
 
     /// Shuts a droplet down and takes a snapshot. Powers the droplet on again, whatever fails, and as soon as `stop` resolves.
