@@ -44,7 +44,7 @@ impl From<AdoptError> for Failure {
 
 /// Shows the droplets, asks for confirmation, and adopts them.
 pub async fn run(args: &AdoptArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
-    let (spec, cloud) = (session.spec(), &*session.client);
+    let (spec, cloud) = (session.spec(), &session.cloud.strict());
     let mut observer = session.observer();
     let observation = observer.read().await?;
     check_idle(&observation, spec)?;

@@ -162,7 +162,8 @@ impl DeployCommand<'_> {
 
     async fn take_snapshot(&self, base: &Droplet, name: &str, signals: &mut Signals) -> Result<Image, Failure> {
         let say = |text: &str| self.say(text);
-        let builder = Builder::new(&*self.session.client, &say);
+        let cloud = self.session.cloud.strict();
+        let builder = Builder::new(&cloud, &say);
         let result = tokio::select! {
             result = builder.take_new_snapshot(base, name) => result,
             () = signals.receive() => Err(SetupError::Stopped),

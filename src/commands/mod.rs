@@ -66,6 +66,7 @@ use crate::program::diagnostics;
 pub use crate::program::exit::{Exit, Failure};
 pub use crate::program::options::{ColorChoice, Global, Output, OutputFormat};
 use crate::program::session::{Session, block_on};
+use crate::program::settle::change;
 use crate::program::subject::{Subject, with_subject};
 use crate::scaling::OperationKind;
 use crate::service;
@@ -116,7 +117,8 @@ fn dispatch(cli: &Cli, report: Option<&Path>, environment: &Environment, console
         diagnostics::start(global, console);
         Session::open(global, environment, console)
     };
-    let operate = |kind, name, yes| block_on(scale::run(kind, name, yes, &open()?, console));
+    let operate =
+        |kind, name, yes| change(&open()?, console, async |it| scale::run(kind, name, yes, it, console).await);
     match &cli.command {
         Some(CliCommand::Info) => block_on(info::run(&open()?, console)),
         Some(CliCommand::Status(args)) => {
@@ -129,33 +131,39 @@ fn dispatch(cli: &Cli, report: Option<&Path>, environment: &Environment, console
         Some(CliCommand::Up(args)) => operate(OperationKind::UP, None, args.yes),
         Some(CliCommand::Down(args)) => operate(OperationKind::DOWN, args.name.as_deref(), args.yes),
         Some(CliCommand::Detach(args)) => operate(OperationKind::DETACH, Some(&args.name), args.yes),
-        Some(CliCommand::Attach(args)) if args.all => block_on(scale::attach_all(args.yes, &open()?, console)),
+        Some(CliCommand::Attach(args)) if args.all => {
+            change(&open()?, console, async |it| Box::pin(scale::attach_all(args.yes, it, console)).await)
+        }
         Some(CliCommand::Attach(args)) => operate(OperationKind::ATTACH, args.name.as_deref(), args.yes),
         Some(CliCommand::PowerOn(args)) => operate(OperationKind::POWER_ON, Some(&args.name), args.yes),
-        Some(CliCommand::Deploy(args)) => block_on(deploy::run(args, &open()?, console)),
-        Some(CliCommand::Scale(args)) => block_on(scale::set_count(args, &open()?, console)),
+        Some(CliCommand::Deploy(args)) => change(&open()?, console, async |it| deploy::run(args, it, console).await),
+        Some(CliCommand::Scale(args)) => {
+            change(&open()?, console, async |it| scale::set_count(args, it, console).await)
+        }
         Some(CliCommand::Auto(args)) if args.watch => block_on(service::run(args, global, environment, console)),
-        Some(CliCommand::Auto(_)) => block_on(auto::run(&open()?, console)),
-        Some(CliCommand::Limits(args)) => block_on(limits::run(args, &open()?, console)),
-        Some(CliCommand::Pause(args)) => block_on(pause::pause(args, &open()?, console)),
-        Some(CliCommand::Resume) => block_on(pause::resume(&open()?, console)),
-        Some(CliCommand::Unlock(args)) => block_on(unlock::run(args, &open()?, environment, console)),
+        Some(CliCommand::Auto(_)) => change(&open()?, console, async |it| auto::run(it, console).await),
+        Some(CliCommand::Limits(args)) => change(&open()?, console, async |it| limits::run(args, it, console).await),
+        Some(CliCommand::Pause(args)) => change(&open()?, console, async |it| pause::pause(args, it, console).await),
+        Some(CliCommand::Resume) => change(&open()?, console, async |it| pause::resume(it, console).await),
+        Some(CliCommand::Unlock(args)) => {
+            change(&open()?, console, async |it| unlock::run(args, it, environment, console).await)
+        }
         Some(CliCommand::Backtest(args)) => {
             diagnostics::start(global, console);
             block_on(backtest::run(args, global, environment, console))
         }
-        Some(CliCommand::Adopt(args)) => block_on(adopt::run(args, &open()?, console)),
+        Some(CliCommand::Adopt(args)) => change(&open()?, console, async |it| adopt::run(args, it, console).await),
         Some(CliCommand::Doctor(args)) => match report {
             Some(path) => {
                 diagnostics::start(global, console);
                 block_on(report::run(path, args, global, environment, console))
             }
-            None => block_on(doctor::run(args, &open()?, console)),
+            None => change(&open()?, console, async |it| doctor::run(args, it, console).await),
         },
         Some(CliCommand::Ssh(args)) => {
             look(global, environment, console, async |it| ssh::run(args, it, global.dry_run, console).await)
         }
-        Some(CliCommand::Run(args)) => block_on(run::run(args, &open()?, console)),
+        Some(CliCommand::Run(args)) => change(&open()?, console, async |it| run::run(args, it, console).await),
         Some(CliCommand::Logs(args)) => {
             look(global, environment, console, async |it| logs::run(args, it, global.dry_run, console).await)
         }
@@ -164,7 +172,9 @@ fn dispatch(cli: &Cli, report: Option<&Path>, environment: &Environment, console
             diagnostics::start(global, console);
             block_on(history::run(args, global, environment, console))
         }
-        Some(CliCommand::Init(args)) if args.undo => block_on(init::undo(args, &open()?, console)),
+        Some(CliCommand::Init(args)) if args.undo => {
+            change(&open()?, console, async |it| init::undo(args, it, console).await)
+        }
         Some(CliCommand::Init(args)) => {
             diagnostics::start(global, console);
             block_on(init::run(args, global, environment, console))

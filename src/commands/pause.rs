@@ -51,8 +51,8 @@ pub async fn pause(args: &PauseArgs, session: &Session, console: Console) -> Res
     if show_dry_run(session, console, &previous, Some((&tag, base)))? {
         return Ok(Exit::Done);
     }
-    session.client.add_tag(&tag, base).await?;
-    delete_tags(&*session.client, &previous).await?;
+    session.cloud.add_tag(&tag, base).await?;
+    delete_tags(&*session.cloud, &previous).await?;
     let name = &session.spec().name;
     let time = match args.time {
         Moment::After(time) => format!("for {}", format_duration(time)),
@@ -73,7 +73,7 @@ pub async fn resume(session: &Session, console: Console) -> Result<Exit, Failure
     if show_dry_run(session, console, &tags, None)? {
         return Ok(Exit::Done);
     }
-    delete_tags(&*session.client, &tags).await?;
+    delete_tags(&*session.cloud, &tags).await?;
     let name = &session.spec().name;
     let message = match observation.pause() {
         Some(_) => format!("Autoscaling of {name} is no longer paused"),

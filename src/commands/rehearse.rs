@@ -127,7 +127,7 @@ async fn rehearse(
         unless_interrupted(operator, meter.measure_tag(&session.client, id)).await;
         LagMeter::clean_up(&session.client).await;
     }
-    let actions = session.client.actions(id).await.unwrap_or_default();
+    let actions = session.cloud.actions(id).await.unwrap_or_default();
     let creation = actions.into_iter().find(|action| action.kind == "create");
     // A new droplet that was never seen may still appear.
     let mut was_seen = exit_code(&added) == Exit::Done || phases(&added).any(|phase| phase.phase == Phase::Delete);
@@ -137,7 +137,7 @@ async fn rehearse(
             let text = rehearsal.operations.last().map_or("", outcome);
             return Err(Failure::new(Exit::Failed, text));
         }
-        let is_missing = session.client.droplet(id).await.is_err_and(|error| error.is_not_found());
+        let is_missing = session.cloud.droplet(id).await.is_err_and(|error| error.is_not_found());
         was_seen |= !is_missing;
         rehearsal.is_removed = is_missing && was_seen;
         if rehearsal.is_removed || removal == MAX_REMOVALS {

@@ -15,6 +15,7 @@ use crate::doctor::report::{ApiReport, Assumption};
 use crate::program::console::{Console, Ink, Style, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
+use crate::program::settle::settle;
 use crate::program::subject::Unconfigured;
 
 /// The first bytes of every report.
@@ -55,6 +56,7 @@ pub async fn run(
     // It is written now, so that a wrong path costs no rehearsal.
     let mut report = read(&session.client, path, console).await?;
     let exit = Box::pin(rehearse::run(args.yes, Some(&mut report), &session, console)).await;
+    settle(&session.cloud, session.spec(), console).await;
     write(&report, path)?;
     console.note(&summary(&report, path, console.style));
     exit

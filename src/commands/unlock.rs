@@ -54,7 +54,7 @@ pub async fn run(
     if session.observer().read().await?.lock().is_some_and(|current| current != lock) {
         return Err(Failure::new(Exit::Refused, "the operation is still running: it has just renewed its lock"));
     }
-    delete_tags(&*session.client, &tags).await?;
+    delete_tags(&*session.cloud, &tags).await?;
     let finish = session.command_flags.command("doctor --fix");
     report(&format!("Released the lock on {name}. `{finish}` finishes the interrupted operation"), console)
 }

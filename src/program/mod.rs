@@ -12,6 +12,7 @@ pub mod options;
 mod printer;
 mod request_cache;
 pub mod session;
+pub mod settle;
 pub mod signals;
 pub mod subject;
 pub mod unfinished;

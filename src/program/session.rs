@@ -10,6 +10,7 @@ use super::console::Console;
 use super::exit::{Exit, Failure};
 use super::json::SCALE_GO_METRICS;
 use super::request_cache::RequestCache;
+use crate::cloud::ConsistentCloud;
 use crate::cloud::digitalocean::{Client, ClientOptions, TokenSource};
 use crate::cluster::{ClusterSpec, Metric, Nonce, Observation};
 use crate::config::{self, Config, Environment, Flags, Token};
@@ -32,6 +33,8 @@ pub struct Session {
     /// The origin of the token, for messages.
     pub token_origin: String,
     pub client: Arc<Client>,
+    /// The client for changes. The observers and controllers of this session show them.
+    pub cloud: Arc<ConsistentCloud<Client>>,
     /// With `--dry-run`, requests are printed instead of sent.
     pub dry_run: bool,
     /// Flags to append to suggested commands, so that they reach the same cluster.
@@ -62,7 +65,8 @@ impl Session {
         let journal_writer = folder.map(|folder| Arc::new(JournalWriter::new(&folder, author(environment))));
         let command_flags = ClusterFlags::new(global, &config);
         let dry_run = global.dry_run;
-        Ok(Self { config, token_origin, client, dry_run, command_flags, journal_writer, request_cache })
+        let cloud = Arc::new(ConsistentCloud::new(Arc::clone(&client), &config.cluster().spec.timing));
+        Ok(Self { config, token_origin, client, cloud, dry_run, command_flags, journal_writer, request_cache })
     }
 
     /// The journal writer, unless the journal is off.
@@ -84,6 +88,7 @@ impl Session {
     #[must_use]
     pub fn observer(&self) -> Observer<Client> {
         Observer::new(Arc::clone(&self.client), Arc::clone(self.spec()), MetricSelection::default())
+            .with_writes_of(Arc::clone(&self.cloud))
     }
 
     /// Reads the selected cluster with what tells sick droplets from others.
@@ -101,6 +106,7 @@ impl Session {
         let has_forecast = policy.forecast != ForecastMode::Off;
         let controller =
             Controller::new(Arc::clone(&self.client), spec, policy, &metrics, Duration::ZERO, random_nonces())
+                .with_writes_of(Arc::clone(&self.cloud))
                 .with_journal(self.journal_writer());
         match self.request_cache.clone().filter(|_| has_forecast) {
             Some(cache) => controller.with_requests(cache.load(), move |requests| cache.save(requests)),

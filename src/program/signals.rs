@@ -1,12 +1,22 @@
 //! Ctrl-C, SIGTERM, and the SIGHUP of a lost connection. They end the program immediately, unless a command listens to them.
 //! Commands only listen while they may change something.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use futures::future::OptionFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Notify;
 
 use super::console::Console;
 use super::exit::{Exit, Failure};
+
+/// Whether any listener of this process has received a signal.
+static IS_STOPPING: AtomicBool = AtomicBool::new(false);
+
+/// Returns true if a signal has asked the program to end.
+pub fn is_stopping() -> bool {
+    IS_STOPPING.load(Ordering::Relaxed)
+}
 
 /// Listens to the signals that end the program.
 pub struct Signals {
@@ -38,6 +48,7 @@ impl Signals {
         // A closed terminal can send several, which must not count as further signals.
         self.hangup = None;
         self.was_received = true;
+        IS_STOPPING.store(true, Ordering::Relaxed);
     }
 
     /// Runs `work`. The first signal notifies `stop`, so that the work can end early. The second signal abandons it.

@@ -8,7 +8,7 @@ use futures::future;
 use super::Nonces;
 use super::lease::Lease;
 use super::result::Stop;
-use crate::cloud::{Cloud, CloudError, CloudErrorKind, TagSummary};
+use crate::cloud::{Cloud, CloudError, CloudErrorKind, ConsistentCloud, TagSummary};
 use crate::cluster::{
     Backoff, ClusterSpec, Firewall, LoadBalancer, Observation, Presence, ReleaseRecord, Role, SERVING, ScalingRecord,
     legacy, owning_cluster, plural,
@@ -111,7 +111,7 @@ impl Departure {
     /// Removes the tags under the lock. Otherwise a clone that is being created could lose the tag that makes it ours.
     pub async fn carry_out<C: Cloud>(
         &self,
-        cloud: &Arc<C>,
+        cloud: &Arc<ConsistentCloud<C>>,
         spec: &Arc<ClusterSpec>,
         nonces: &Nonces,
     ) -> Result<(), LeaveError> {
@@ -126,14 +126,14 @@ impl Departure {
 
     async fn remove<C: Cloud>(
         &self,
-        cloud: &Arc<C>,
+        cloud: &Arc<ConsistentCloud<C>>,
         spec: &Arc<ClusterSpec>,
-        lease: Option<&Lease<C>>,
+        lease: Option<&Lease<ConsistentCloud<C>>>,
     ) -> Result<(), LeaveError> {
         if let Some(lease) = lease {
             lease.acquire().await?;
         }
-        let current = observer(cloud, spec).read().await?;
+        let current = observer(cloud.client(), spec).with_writes_of(Arc::clone(cloud)).read().await?;
         check(&current, true)?;
         let state = |seen: &Observation| {
             (seen.members.iter().map(|it| it.droplet.id).collect::<BTreeSet<_>>(), seen.release.clone())

@@ -8,6 +8,7 @@ mod faults;
 mod going_back;
 mod haproxy;
 mod large;
+mod late;
 mod real_requests;
 mod requests;
 mod rolling;

@@ -8,6 +8,7 @@ mod text;
 mod undo;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 pub use args::InitArgs;
@@ -19,8 +20,8 @@ pub use undo::undo;
 
 use super::scale::confirm;
 use crate::cloud::digitalocean::{Client, ClientOptions};
-use crate::cloud::{Cloud, CloudError, Window};
-use crate::cluster::{Droplet, DropletSeries, DropletStatus, Image, LoadBalancer, Observation};
+use crate::cloud::{Cloud, CloudError, ConsistentCloud, Window};
+use crate::cluster::{Droplet, DropletSeries, DropletStatus, Image, LoadBalancer, Observation, Timing};
 use crate::config::{self, ClusterConfig, Config, Environment, Flags, NewCluster, Token, example_file};
 use crate::doctor::{Diagnosis, MissingScopes, SCOPES, clone_differences};
 use crate::findings::{Finding, FindingKind, findings};
@@ -30,6 +31,7 @@ use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::json::planned;
 use crate::program::options::{Global, OutputFormat};
+use crate::program::settle::settle;
 use crate::program::signals::Signals;
 use crate::setup::{Builder, Cluster, Configured, Inventory, Proposal, ProposalError, SetupError, SetupStep, Wanted};
 
@@ -125,12 +127,13 @@ pub async fn run(
     let (token, is_from_file) = find_token(&choices, global, environment)?;
     token.warnings.iter().for_each(|warning| console.warn(warning));
     let client = Client::new(ClientOptions::new(existing.api_url.clone(), token.secret))?;
+    let cloud = ConsistentCloud::new(Arc::new(client.clone()), &Timing::default()).strict();
     let report = |progress: &str| console.progress(progress);
-    let builder = Builder::new(&client, &report);
+    let builder = Builder::new(&cloud, &report);
     if !global.dry_run && !existing.read_only {
-        power_on_droplets_left_off(&client, &builder).await?;
+        power_on_droplets_left_off(&cloud, &builder).await?;
     }
-    let inventory = Inventory::read(&client).await?;
+    let inventory = Inventory::read(&cloud).await?;
     let Some(mut proposal) = choices.propose(&inventory, &configured(&existing), console)? else {
         let names: Vec<&str> = existing.clusters.iter().map(|cluster| cluster.spec.name.as_str()).collect();
         let clusters = format!("{} already configures {}", path.display(), names.join(", "));
@@ -172,6 +175,7 @@ pub async fn run(
     for gap in firewall_gaps(&client, &plan.proposal.base, &built, config.cluster()).await {
         console.warn(&safe(&gap.text(), console.style));
     }
+    settle(&cloud, &config.cluster().spec, console).await;
     plan.show_result(&cluster, &built, &ClusterFlags::new(global, &config), console)
 }
 
@@ -199,8 +203,11 @@ fn write_template(path: &Path, console: Console) -> Result<Exit, Failure> {
 }
 
 /// Powers on the droplets that an interrupted run has shut down for a snapshot.
-async fn power_on_droplets_left_off(client: &Client, builder: &Builder<'_, Client>) -> Result<(), Failure> {
-    for droplet in Inventory::read(client).await?.left_off() {
+async fn power_on_droplets_left_off(
+    cloud: &impl Cloud,
+    builder: &Builder<'_, ConsistentCloud<Client>>,
+) -> Result<(), Failure> {
+    for droplet in Inventory::read(cloud).await?.left_off() {
         builder.power_on(droplet).await?;
     }
     Ok(())
@@ -229,7 +236,7 @@ async fn check_scopes(client: &Client, steps: &[SetupStep<'_>]) -> Result<(), Fa
 
 /// Creates what is missing. Only while a droplet is off, signals do not end the program immediately.
 async fn build(
-    builder: &Builder<'_, Client>,
+    builder: &Builder<'_, ConsistentCloud<Client>>,
     proposal: &Proposal,
     power_off: bool,
     console: Console,

@@ -1,6 +1,7 @@
 //! `init --undo`: removes the tags that dropscale keeps for a cluster, and says what stays.
 
 use std::fmt::Write;
+use std::sync::Arc;
 
 use serde_json::json;
 
@@ -49,7 +50,7 @@ pub async fn undo(args: &InitArgs, session: &Session, console: Console) -> Resul
             return Ok(Exit::Done);
         }
         confirm(args.yes, &format!("Remove {}?", plural(removed.len(), "tag")), console)?;
-        departure.carry_out(&session.client, spec, &random_nonces()).await?;
+        departure.carry_out(&Arc::new(session.cloud.strict()), spec, &random_nonces()).await?;
     }
     let mut message = if removed.is_empty() {
         "There is no tag to remove".to_owned()
