@@ -109,6 +109,8 @@ impl<C: Cloud> Controller<C> {
             own_lock: None,
             said: None,
             blocked_since: None,
+            refusal: None,
+            newest_release: (None, Instant::now()),
         };
         let result = tokio::select! {
             biased;
@@ -131,6 +133,10 @@ struct ReleaseDriver<'a, C, S> {
     /// What the last message was about, and its time.
     said: Option<(String, Instant)>,
     blocked_since: Option<Instant>,
+    /// Why the last step was refused, until the next response shows whether another machine was only faster.
+    refusal: Option<String>,
+    /// The highest number of a release so far, and when it was first read.
+    newest_release: (Option<u32>, Instant),
 }
 
 impl<C: Cloud, S: Future<Output = ()> + Clone> ReleaseDriver<'_, C, S> {
@@ -155,7 +161,7 @@ impl<C: Cloud, S: Future<Output = ()> + Clone> ReleaseDriver<'_, C, S> {
                     self.say_once(&text, &text);
                     return Ok(());
                 }
-                Outcome::Refused(text) => self.block(text)?,
+                Outcome::Refused(text) => self.handle_refusal(text),
                 Outcome::Failed(text) => {
                     let read = self.controller.observer.read().await;
                     self.accept(read).await?;
@@ -202,10 +208,27 @@ impl<C: Cloud, S: Future<Output = ()> + Clone> ReleaseDriver<'_, C, S> {
         }
     }
 
-    /// Returns what was read. After an error that may pass, waits for the next attempt.
+    /// Returns true for a response that is older than an earlier one. In it, the release could seem to have ended.
+    fn is_outdated(&mut self, observation: &Observation) -> bool {
+        let number = observation.release.as_ref().map(|release| release.number);
+        if number > self.newest_release.0 {
+            self.newest_release = (number, Instant::now());
+        }
+        let (newest, read_at) = self.newest_release;
+        number < newest && read_at.elapsed() < self.controller.spec.timing.longest_lag()
+    }
+
+    /// Returns what was read. After an outdated response or an error that may pass, waits for the next attempt.
     async fn accept(&mut self, read: Result<Observation, CloudError>) -> Result<Option<Observation>, ReleaseError> {
         match read {
-            Ok(observation) => Ok(Some(self.observation.insert(observation).clone())),
+            Ok(observation) if self.is_outdated(&observation) => {
+                self.wait(self.controller.spec.timing.step_poll).await.map(|()| None)
+            }
+            Ok(observation) => {
+                let observation = self.observation.insert(observation).clone();
+                let refusal = self.refusal.take().filter(|_| observation.lock().is_none());
+                refusal.map_or(Ok(()), |why| self.check_patience(why)).map(|()| Some(observation))
+            }
             Err(error) if error.is_unauthorized() => Err(ReleaseError::Unauthorized(error)),
             Err(error) => {
                 self.say_once("unread", &format!("{}. Retrying", error.explain()));
@@ -235,7 +258,14 @@ impl<C: Cloud, S: Future<Output = ()> + Clone> ReleaseDriver<'_, C, S> {
                 }
                 Ok(())
             }
-            Outcome::Refused(text) | Outcome::Failed(text) => self.block(text),
+            Outcome::Refused(text) => {
+                self.handle_refusal(text);
+                Ok(())
+            }
+            Outcome::Failed(text) => {
+                self.say_once(&text, &text);
+                self.check_patience(text)
+            }
         }
     }
 
@@ -294,9 +324,9 @@ impl<C: Cloud, S: Future<Output = ()> + Clone> ReleaseDriver<'_, C, S> {
         tokio::time::timeout(duration, self.stop.clone()).await.map_or(Ok(()), |()| Err(ReleaseError::Stopped))
     }
 
-    fn block(&mut self, why: String) -> Result<(), ReleaseError> {
+    fn handle_refusal(&mut self, why: String) {
         self.say_once(&why, &why);
-        self.check_patience(why)
+        self.refusal = Some(why);
     }
 
     fn check_patience(&mut self, why: String) -> Result<(), ReleaseError> {

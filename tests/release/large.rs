@@ -36,10 +36,10 @@ async fn a_release_from_the_interface_has_one_start_and_one_end() {
 }
 
 /// Releases a version with the command, while the service reacts to a quarter more traffic. Returns a row for a table.
-async fn release_beside_the_service(clones: u32) -> String {
+async fn release_beside_the_service(clones: u32, lag_s: u32) -> String {
     let text = format!(
         "description = 'large'\nhistory = '30m'\ncluster.clones = {clones}\nload_balancer.tag = 'web'\naccount.droplet_limit = 200\n\
-         latency = {{ min = '100ms', max = '300ms' }}\nworkload.base = {}.0",
+         latency = {{ min = '100ms', max = '300ms' }}\nconsistency.lag = '{lag_s}s'\nworkload.base = {}.0",
         (clones + 1) * 55
     );
     let mut bench = Bench::new("");
@@ -65,19 +65,24 @@ async fn release_beside_the_service(clones: u32) -> String {
     };
     let (minute, hour) = (most(60_000), most(3_600_000));
     let row = format!(
-        "| {clones} | {} min | {} | {minute} | {hour} |",
+        "| {clones} | {lag_s} s | {} min | {} | {minute} | {hour} |",
         started.elapsed().as_secs() / 60,
         times.len() - before
     );
-    assert!(minute <= 250 && hour <= 5000 && started.elapsed() <= MINUTE * 135, "{row}");
+    assert!(minute <= 250 && hour <= 5000 && started.elapsed() <= MINUTE * (135 + 2 * lag_s), "{row}");
     row
 }
 
 /// `cargo test --test main -- --nocapture fits_the_request_limits`
 #[tokio::test(start_paused = true)]
 async fn a_release_fits_the_request_limits_while_scaling_goes_on() {
-    println!("| clones | time | requests | busiest minute | busiest hour |");
+    println!("| clones | lag | time | requests | busiest minute | busiest hour |");
     for clones in [10, 100] {
-        println!("{}", release_beside_the_service(clones).await);
+        println!("{}", release_beside_the_service(clones, 0).await);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_fits_the_request_limits_of_an_api_that_answers_late() {
+    println!("{}", release_beside_the_service(100, 60).await);
 }
