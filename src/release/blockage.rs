@@ -77,7 +77,8 @@ impl Rollout<'_> {
             }
             Refusal::AtMaximum { .. } | Refusal::AtMinimum { .. } => run("to make room, run", self.limits_command()),
             Refusal::NotReleased(NotReleased::Detached { name }) => {
-                let member = self.observation.replacements().find(|new| new.droplet.name == *name);
+                // One request can create two droplets with the same name.
+                let member = self.observation.replacements().find(|new| new.droplet.name == *name && !new.attached);
                 ("to put it back, run", member.map(|new| self.droplet_command("attach", new)))
             }
             Refusal::NotReleased(NotReleased::Untagged { id, .. }) => {

@@ -203,3 +203,16 @@ async fn extra_allows_exactly_one_droplet_more_than_the_maximum() {
     bench.deploy_until("a --extra", count).await.succeeds();
     assert_eq!((most, bench.count()), (7, 6));
 }
+
+#[tokio::test(start_paused = true)]
+async fn of_two_new_droplets_with_one_name_the_advice_names_the_detached_one() {
+    let bench = cluster(1, "");
+    bench.start("built").await;
+    let seen = bench.look().await;
+    let replaces = dropscale::cluster::replaces_tag(seen.members[1].droplet.id, seen.at);
+    (0..2).for_each(|_| bench.make_clone("web002", &[&replaces]));
+    let ids: Vec<u64> = bench.world.with(|world| world.droplets().map(|droplet| droplet.id).collect());
+    bench.world.with(|world| world.add_members(&world.balancers()[0].id.clone(), &ids[2..3]).unwrap());
+    tokio::time::sleep(super::driver::MINUTE).await;
+    bench.reports(&format!("dropscale attach {}", ids[3])).await;
+}
