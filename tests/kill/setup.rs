@@ -82,6 +82,11 @@ pub const AUTO_RECOVERS: Setup = Setup {
 pub const UP_BY_TAG: Setup = Setup { name: "up by tag", by_tag: true, ..UP };
 pub const DOWN_BY_TAG: Setup = Setup { name: "down by tag", by_tag: true, ..DOWN };
 
+/// Reads lack the changes of the last five requests.
+const LATE: &str = "[consistency]\nlag = '5s'";
+pub const UP_LATE: Setup = Setup { name: "up with late reads", settings: LATE, ..UP };
+pub const DOWN_LATE: Setup = Setup { name: "down with late reads", settings: LATE, ..DOWN };
+
 /// A clone that was being added when the program died is finished like any other.
 pub const REHEARSE: Setup = Setup {
     name: "rehearsal",
@@ -93,8 +98,20 @@ pub const REHEARSE: Setup = Setup {
 
 /// Those whose load balancer names its members by id.
 pub const BY_ID: [Setup; 6] = [UP, DOWN, AUTO_UP, AUTO_DOWN, AUTO_RECOVERS, REHEARSE];
-pub const ALL: [Setup; 10] =
-    [UP, DOWN, AUTO_UP, AUTO_DOWN, AUTO_RECOVERS, UP_BY_TAG, DOWN_BY_TAG, UP_BY_3, DOWN_BY_2, REHEARSE];
+pub const ALL: [Setup; 12] = [
+    UP,
+    DOWN,
+    AUTO_UP,
+    AUTO_DOWN,
+    AUTO_RECOVERS,
+    UP_BY_TAG,
+    DOWN_BY_TAG,
+    UP_BY_3,
+    DOWN_BY_2,
+    REHEARSE,
+    UP_LATE,
+    DOWN_LATE,
+];
 
 fn leave_unfinished(world: &mut World) {
     let at = Timestamp::from_millisecond(world.now_ms()).unwrap();

@@ -3,7 +3,7 @@
 
 use std::fmt;
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -80,8 +80,13 @@ impl Totals {
     }
 }
 
-fn start(home: &Path, url: &str) -> Child {
+/// The second watcher is the binary in `DROPSCALE_TEST_EARLIER`, if that is set.
+fn start(home: &Path, url: &str, is_second: bool) -> Child {
     let mut program = program(home, url);
+    if let Some(binary) = std::env::var_os("DROPSCALE_TEST_EARLIER").filter(|_| is_second) {
+        let own = std::mem::replace(&mut program, Command::new(binary));
+        program.env_clear().envs(own.get_envs().filter_map(|(name, value)| Some((name, value?)))).args(own.get_args());
+    }
     let program = program.args(["auto", "--watch", "--every", "1s"]);
     program.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
 }
@@ -93,7 +98,8 @@ fn stop(mut child: Child) -> Result<(), String> {
 }
 
 fn watch(seed: u64, seconds: i64, totals: &Totals) -> Result<(), String> {
-    let scenario = Scenario::parse(SCENARIO, "bursts").unwrap();
+    let mut scenario = Scenario::parse(SCENARIO, "bursts").unwrap();
+    scenario.consistency.lag = Duration::from_millis(if seed.is_multiple_of(4) { 300 } else { 0 });
     let clock = SkippingClock::late_by(Duration::ZERO);
     let world = SharedWorld::new(&scenario, seed, clock.clone()).unwrap();
     let (time_is_up, end) = mpsc::channel();
@@ -115,7 +121,7 @@ fn watch(seed: u64, seconds: i64, totals: &Totals) -> Result<(), String> {
     let api = Api::serve(world.clone());
     let home = tempfile::tempdir().unwrap();
     std::fs::write(home.path().join("config.toml"), CONFIG).unwrap();
-    let watchers = [(); 2].map(|()| start(home.path(), &api.url));
+    let watchers = [false, true].map(|is_second| start(home.path(), &api.url, is_second));
     end.recv().unwrap();
     // A watcher that is stopped may leave an operation without a lock.
     checks.lock().unwrap().has_no_crashes = false;

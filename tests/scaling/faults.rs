@@ -104,6 +104,15 @@ async fn no_clone_is_orphaned_when_several_creates_or_removals_are_killed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_clone_is_orphaned_when_dropscale_is_killed_and_the_api_is_late() {
+    for lag in ["lag = '60s'", "lag = '60s', late_share = 0.5"] {
+        for change in [Change::Up(1), Change::Down(Selection::Count(1))] {
+            dies_at_every_request(change, &format!("{FAST}\nconsistency = {{ {lag} }}")).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn fault_10_a_create_request_that_timed_out_is_not_repeated() {
     for fault in
         [ApiFault::ResponseLost, ApiFault::ErrorAfter(ApiError::new(504, "Gateway Timeout")), ApiFault::InvalidResponse]
