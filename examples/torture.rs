@@ -29,6 +29,9 @@ struct Arguments {
     /// The first seed.
     #[arg(long, default_value_t = 0)]
     from: u64,
+    /// Starts at the first seed with an API that answers late.
+    #[arg(long, conflicts_with = "from")]
+    late: bool,
     /// Runs only this seed and prints each step.
     #[arg(long)]
     seed: Option<u64>,
@@ -38,7 +41,10 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
+    let mut arguments = Arguments::parse();
+    if arguments.late {
+        arguments.from = run::LATE_SEEDS;
+    }
     match arguments.seed {
         Some(seed) => one(seed),
         None => many(&arguments),

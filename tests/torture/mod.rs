@@ -14,12 +14,21 @@ const SEEDS: u64 = 300;
 
 #[test]
 fn nothing_is_lost_whatever_the_seed() {
-    let next = AtomicU64::new(0);
+    try_seeds(0, SEEDS);
+}
+
+#[test]
+fn nothing_is_lost_with_an_api_that_answers_late() {
+    try_seeds(run::LATE_SEEDS, SEEDS / 2);
+}
+
+fn try_seeds(first: u64, count: u64) {
+    let next = AtomicU64::new(first);
     let work = || {
         let mut sum = Tally::default();
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= SEEDS {
+            if seed >= first + count {
                 return sum;
             }
             match run::start(seed, false) {

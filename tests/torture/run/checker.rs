@@ -57,6 +57,10 @@ pub(super) fn is_operation_tag(tag: &str) -> bool {
     OperationTag::parse_pending(tag).is_some() || OperationTag::parse_draining(tag).is_some()
 }
 
+pub(super) fn is_check_tag(tag: &str) -> bool {
+    tag.starts_with("dropscale-check:")
+}
+
 pub struct Checker {
     /// The droplets that a person has asked a controller to change.
     pub requested: BTreeSet<u64>,
@@ -88,6 +92,8 @@ pub struct Checker {
     operating: BTreeMap<u32, Lock>,
     /// New droplets that the controller which created them has not seen yet.
     unasked: BTreeSet<(u32, u64)>,
+    /// For each droplet, when it got the tag for the last check of a removal.
+    checked: BTreeMap<u64, Timestamp>,
     broken: Option<String>,
     steps: VecDeque<String>,
     pub(super) tally: Tally,
@@ -100,7 +106,7 @@ impl Checker {
             configured: plan.policy.clone(),
             replacements: 0,
             policy: plan.policy.clone(),
-            grace: plan.scenario.consistency.list_lag + Duration::from_secs(15),
+            grace: plan.scenario.consistency.list_lag + plan.scenario.consistency.lag + Duration::from_secs(15),
             are_new_found: plan.scenario.consistency.droplet_found_after.is_zero(),
             verbose,
             droplets: BTreeMap::new(),
@@ -113,6 +119,7 @@ impl Checker {
             others: BTreeMap::new(),
             operating: BTreeMap::new(),
             unasked: BTreeSet::new(),
+            checked: BTreeMap::new(),
             broken: None,
             steps: VecDeque::new(),
             tally: Tally::default(),
@@ -256,6 +263,9 @@ impl Checker {
         faults.extend(self.check_made(call, &made, now));
         faults.extend(made.first().and_then(|(_, new)| self.count_replacement(new)));
         for (id, seen) in &after {
+            if before.get(id).is_some_and(|was| seen.tags.difference(&was.tags).any(|tag| is_check_tag(tag))) {
+                self.checked.insert(*id, now);
+            }
             // A change that the load balancer rejects at first is retried.
             let is_known = !self.is_touched_within(*id, now, self.grace + self.spec.timing.attach);
             if let Some(was) = before.get(id).filter(|_| is_known) {
@@ -369,7 +379,9 @@ impl Checker {
         } else {
             return None;
         };
-        (!self.is_fresh(id, now)).then(|| format!("{} (droplet {id}) was deleted although {why}: {seen:?}", seen.name))
+        // However late the API is, a change before the last check is known.
+        let is_unknown = self.is_fresh(id, now) && self.touched.get(&id) >= self.checked.get(&id);
+        (!is_unknown).then(|| format!("{} (droplet {id}) was deleted although {why}: {seen:?}", seen.name))
     }
 
     fn check_made(&mut self, call: &Call, made: &[(&u64, &Seen)], now: Timestamp) -> Option<String> {
@@ -424,6 +436,7 @@ impl Checker {
         let is_allowed = |tag: &str| match (is_base, is_clone) {
             // Deleted everywhere when the release needs it no longer.
             _ if parse_replaces(tag).is_some() => was.tags.contains(tag),
+            _ if is_check_tag(tag) => was.tags.contains(tag) || (is_clone && is.has_operation()),
             _ if is_requested && [PROTECT_TAG, DETACHED_TAG, BALANCER_TAG, "dropscale-retired"].contains(&tag) => true,
             (true, _) => is_for_base(tag),
             // A clone is protected while it is left to DigitalOcean.

@@ -22,6 +22,7 @@ use chaos::Chaos;
 use checker::Checker;
 use dropscale::simulator::{SharedWorld, TokioClock};
 use jiff::Timestamp;
+pub use plan::LATE_SEEDS;
 use plan::Plan;
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};

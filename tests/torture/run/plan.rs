@@ -15,6 +15,9 @@ use super::jobs::LONGEST_JOB;
 /// The tag of a load balancer that selects droplets neither by id nor by the cluster's tag.
 pub const BALANCER_TAG: &str = "lb";
 
+/// After this many seeds with an API that is on time, as many have one that is late, and so on.
+pub const LATE_SEEDS: u64 = 100_000;
+
 /// A kind of controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ActorKind {
@@ -128,7 +131,29 @@ impl Plan {
             },
         };
         let plan = if rng.bool() { plan.with_releases(&mut rng) } else { plan };
+        let plan = if seed / LATE_SEEDS % 2 == 1 { plan.with_lag(&mut rng) } else { plan };
         if seed % 5 == 4 { plan.with_jobs() } else { plan }
+    }
+
+    /// Makes reads late by up to a minute, with the default of the timeouts that allow for that.
+    fn with_lag(mut self, rng: &mut Rng) -> Self {
+        let list_lag = self.scenario.consistency.list_lag;
+        let longest_ms = [200, 1000, 5000, 20_000, 60_000, rng.u64(1..=60_000)][rng.usize(0..6)];
+        let lag = Duration::from_millis(longest_ms).min(Duration::from_secs(60).saturating_sub(list_lag));
+        let share = [1.0, 0.5, rng.f64()][rng.usize(0..3)];
+        let jitter = [0.0, 0.0, 1.0, rng.f64()][rng.usize(0..4)];
+        let reads = ["by_id", "lists", "tags", "actions", "load_balancers"].get(rng.usize(0..15)).unwrap_or(&"all");
+        let settings = format!(
+            "consistency = {{ lag = '{}ms', late_share = {share:?}, lag_jitter = {jitter:?}, late_reads = '{reads}',",
+            lag.as_millis()
+        );
+        self.settings = self.settings.replace("consistency = {", &settings);
+        self.scenario = Scenario::parse(&self.settings, "torture").unwrap();
+        let Timing { create, attach, delete, .. } = Timing::default();
+        self.spec.timing = Timing { create, attach, delete, ..self.spec.timing };
+        // Each operation waits for about ten responses.
+        self.chaos += lag * 20;
+        self
     }
 
     /// Adds a person who releases versions, and time for several of them.

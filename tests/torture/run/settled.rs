@@ -3,7 +3,7 @@
 use dropscale::cluster::{OperationTag, PROTECT_TAG, Release};
 use dropscale::simulator::World;
 
-use super::checker::{Checker, Seen, is_operation_tag, look_at, now_of};
+use super::checker::{Checker, Seen, is_check_tag, is_operation_tag, look_at, now_of};
 use super::releases::SIZES;
 
 /// DigitalOcean may take this long to create a droplet.
@@ -26,7 +26,9 @@ impl Checker {
         }
         self.check_count(world)?;
         let is_used = |tag: &str| self.droplets.values().any(|d| d.tags.contains(tag));
-        let is_stray = |tag: &str| tag.starts_with("dropscale:claim:") || (is_operation_tag(tag) && !is_used(tag));
+        let is_stray = |tag: &str| {
+            tag.starts_with("dropscale:claim:") || is_check_tag(tag) || (is_operation_tag(tag) && !is_used(tag))
+        };
         if self.droplets.values().flat_map(|seen| &seen.tags).any(|tag| tag.starts_with("dropscale:deploying:")) {
             return Err("a release has not ended".to_owned());
         }
