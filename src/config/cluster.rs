@@ -285,7 +285,7 @@ fn read_timing(input: &mut Input<'_>) -> Timing {
         step_poll from SHORT to MINUTE: "How often the cluster is refreshed while an operation waits."
         create from SECOND to HOUR: "How long to search for a new droplet if the response to the create request was lost."
         boot from SECOND to HOUR: "Timeout for a new droplet to become active, from the end of its creation. A longer creation is continued later."
-        attach from SECOND to HOUR: "Timeout for the load balancer to add or remove a droplet."
+        attach from SECOND to HOUR: "Timeout for the load balancer to add or remove a droplet. Reads may be late by two thirds of it."
         health from SECOND to HOUR: "Timeout for a new droplet to pass its health check."
         drain from ZERO to HOUR: "How long open connections may continue after a droplet has left the load balancer. Unless you set it, the load balancer's idle timeout counts."
         shutdown from ZERO to HOUR: "Timeout for a graceful shutdown. After that, the droplet is deleted anyway."
