@@ -24,8 +24,12 @@ fn config(home: &Path, boot: &str) -> String {
 /// Runs the rehearsal with these flags. Returns the exit code, standard output and standard error.
 fn rehearse(api: &Api, boot: &str, flags: &[&str]) -> (i32, String, String) {
     let home = tempfile::tempdir().unwrap();
-    let config = config(home.path(), boot);
-    let arguments = [&["doctor", "--rehearse", "--config", &config], flags].concat();
+    rehearse_with(api, &config(home.path(), boot), flags)
+}
+
+fn rehearse_with(api: &Api, config: &str, flags: &[&str]) -> (i32, String, String) {
+    let home = tempfile::tempdir().unwrap();
+    let arguments = [&["doctor", "--rehearse", "--config", config], flags].concat();
     let output = program(home.path(), &api.url, &arguments).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
@@ -210,7 +214,11 @@ fn after_a_signal_it_names_the_command_that_removes_the_clone() {
 fn api_report(scenario: &Scenario) -> Value {
     let (api, folder) = (Api::of(scenario), tempfile::tempdir().unwrap());
     let (path, ids) = (folder.path().join("report.json"), [api.id("base"), api.id("web001")]);
-    let (code, out, err) = rehearse(&api, "5m", &["--yes", "--report", path.to_str().unwrap()]);
+    // Faster polling or more metrics would use up the requests of a minute.
+    let config = config(folder.path(), "5m");
+    let text = std::fs::read_to_string(&config).unwrap().replace("'20ms'", "'1s'");
+    std::fs::write(&config, text + "[clusters.web.target]\nrequests = 100\n").unwrap();
+    let (code, out, err) = rehearse_with(&api, &config, &["--yes", "--report", path.to_str().unwrap()]);
     assert_eq!((code, &report(&out).0["success"]), (0, &json!(true)), "{out} {err}");
     assert_restored(&api, &err);
     assert!(api.world.with(|world| world.tag("dropscale-rehearsal").is_err()));
