@@ -227,17 +227,47 @@ fn api_report(scenario: &Scenario) -> Value {
     serde_json::from_str(&text).unwrap()
 }
 
-const KINDS_OF_READS: [&str; 5] = ["late_by_id", "late_lists", "late_tag_counts", "late_actions", "late_load_balancer"];
+/// The values of `late_reads` in a scenario, with their assumptions.
+const KINDS_OF_READS: [(&str, &str); 5] = [
+    ("tags", "late_tag_counts"),
+    ("by_id", "late_by_id"),
+    ("lists", "late_lists"),
+    ("actions", "late_actions"),
+    ("load_balancers", "late_load_balancer"),
+];
+
+fn assert_only_late(reads: &str, balancer: &str) {
+    let text = format!(
+        r#"
+        description = ""
+        history = "1m"
+        cluster = {{ base = "base", snapshot = "snap", clones = 1 }}
+        load_balancer = {{ name = "lb", healthy_after = "0s"{balancer} }}
+        boot = {{ time = "0s", ready_after = "0s", shutdown = "0s" }}
+        metrics = {{ step = "1s", lag = "0s" }}
+        consistency = {{ lag = "1s", late_reads = "{reads}" }}
+        workload = {{ base = 40.0 }}
+        "#
+    );
+    let report = api_report(&Scenario::parse(&text, "test").unwrap());
+    for (kind, id) in KINDS_OF_READS {
+        let seen = seen(&report, id);
+        assert!(with_result(&report, "holds").contains(&id), "{reads}, {id}: {seen}");
+        assert_eq!(seen["outdated_answers"] != 0, kind == reads, "{reads}, {id}: {seen}");
+    }
+}
 
 #[test]
 fn the_report_on_the_api_says_which_kind_of_read_was_late() {
-    let mut scenario = scenario(1, 0.25);
-    scenario.load_balancer.tag = Some("web".to_owned());
-    scenario.consistency.list_lag = Duration::from_secs(1);
-    let report = api_report(&scenario);
-    for id in KINDS_OF_READS {
-        let seen = seen(&report, id);
-        assert!(with_result(&report, "holds").contains(&id), "{id}: {seen}");
-        assert_eq!(seen["outdated_answers"] != 0.0, id == "late_lists", "{id}: {seen}");
-    }
+    assert_only_late("tags", ", tag = 'web'");
+}
+
+#[test]
+#[ignore = "waits a minute for the request limit"]
+fn the_report_on_the_api_tells_all_kinds_of_late_reads_apart() {
+    std::thread::scope(|scope| {
+        for (reads, _) in KINDS_OF_READS {
+            scope.spawn(move || assert_only_late(reads, ""));
+        }
+    });
 }
