@@ -3,11 +3,13 @@
 use std::slice::from_ref;
 use std::sync::Arc;
 
+use jiff::Timestamp;
+
 use super::ConsistentCloud;
 use super::fact::{Content, Fact, Query};
 use crate::cloud::{
-    Account, ActionId, Cloud, DropletAction, NewDroplet, NewLoadBalancer, RecentRequests, Result, ServerClock,
-    TagSummary, Usage, Window,
+    Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer, RecentRequests, Result,
+    ServerClock, TagSummary, Usage, Window,
 };
 use crate::cluster::{
     Droplet, DropletId, DropletSeries, DropletStatus, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
@@ -148,6 +150,18 @@ impl<C: Cloud> Cloud for ConsistentCloud<C> {
 
     async fn droplet_documents(&self, tag: &str) -> Result<Vec<serde_json::Value>> {
         self.cloud.droplet_documents(tag).await
+    }
+
+    async fn readable_droplets(&self) -> Result<DropletListing> {
+        self.cloud.readable_droplets().await
+    }
+
+    async fn team_name(&self) -> Result<Option<String>> {
+        self.cloud.team_name().await
+    }
+
+    fn load_balancer_created_at(&self, id: &LoadBalancerId) -> Option<Timestamp> {
+        self.cloud.load_balancer_created_at(id)
     }
 
     async fn private_images(&self) -> Result<Vec<Image>> {
