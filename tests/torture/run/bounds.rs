@@ -14,11 +14,20 @@ impl Checker {
         self.replacements = 0;
     }
 
-    /// Records a change that excuses nothing.
+    /// Records a change that excuses nothing, unless it changes the limits.
     pub fn account_changed(&mut self, what: &str, world: &World) {
         self.step(now_of(world), &format!("people: {what}"));
+        let had_extra = self.has_extra();
         self.droplets = look_at(world);
+        if had_extra && !self.has_extra() {
+            self.disturbed = now_of(world);
+        }
         self.follow_limits(now_of(world));
+    }
+
+    /// Returns true if a release may have one droplet more than the maximum.
+    pub(super) fn has_extra(&self) -> bool {
+        self.droplets.values().flat_map(|seen| &seen.tags).any(|tag| tag.ends_with(":extra"))
     }
 
     /// Applies temporary limits. Controllers learn about a change a little later.

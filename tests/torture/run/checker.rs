@@ -403,8 +403,7 @@ impl Checker {
             // One request created two droplets. No controller can prevent that.
             self.disturbed = now;
         }
-        let has_extra = self.droplets.values().flat_map(|seen| &seen.tags).any(|tag| tag.ends_with(":extra"));
-        let max = self.policy.max + usize::from(has_extra);
+        let max = self.policy.max + usize::from(self.has_extra());
         let (cost, limit) = (self.monthly_cost(), self.configured.max_monthly_cost.unwrap_or(u32::MAX));
         ((count > max || cost > limit) && self.is_calm(now) && self.are_new_found)
             .then(|| format!("{count} droplets for ${cost}, more than the maximum of {max} for ${limit}"))
