@@ -36,6 +36,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         // A list that shows this lock also shows what earlier operations have written.
         let is_current = |seen: &Observation| seen.locks.iter().any(|lock| lock.nonce == self.run.nonce);
         let mut observation = self.read_cluster_until(is_current).await?;
+        self.check_backoff(&observation)?;
         for tag in &observation.lost.restorable {
             self.tag(tag, base).await?;
         }
@@ -65,6 +66,15 @@ impl<C: Cloud> DropletWork<'_, C> {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Refuses an automatic operation whose decision was made on a list that lacked the backoff. A release has its own.
+    fn check_backoff(&self, observation: &Observation) -> Result<(), Refusal> {
+        let applies = !self.run.operation.is_requested() && !self.run.is_release();
+        let Some((backoff, remaining)) = observation.backoff(&self.run.spec.timing).filter(|_| applies) else {
+            return Ok(());
+        };
+        Err(Refusal::BackingOff { remaining, failures: backoff.failures, class: backoff.class })
     }
 
     /// Reads the cluster until its list, which is updated late, shows a change.

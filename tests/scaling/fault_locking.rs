@@ -97,7 +97,8 @@ async fn fault_24_a_failed_operation_does_not_start_a_cooldown() {
     assert!(bench.mutations().iter().any(|m| m.starts_with("POST /v2/tags/scaling-web-")), "it was marked");
     assert_eq!(bench.markers(), []);
     bench.world.with(dropscale::simulator::World::clear_injection);
-    assert!(begun.elapsed() < bench.policy.scaling_interval / 2, "a marker would still hold");
+    tokio::time::sleep(bench.spec.timing.backoff).await;
+    assert!(begun.elapsed() < bench.policy.scaling_interval * 3 / 4, "a marker would still hold");
     let done = automatic_up(&bench).await;
     assert!(matches!(done.outcome, Some(Outcome::Done(_))), "{done:#?}");
 }

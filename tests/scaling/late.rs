@@ -210,6 +210,17 @@ async fn an_api_that_is_later_than_the_limit_causes_a_backoff_and_no_removal() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_backoff_or_pause_that_the_first_list_lacks_holds() {
+    for tag in ["dropscale:backoff:web:{until}:4:boot", "dropscale:pause:web:{until}"] {
+        let bench = late(1, "lag = '60s'", "").await;
+        bench.tag_base(&tag.replace("{until}", &(EPOCH + 600).to_string()));
+        let cloud = bench.cloud(1);
+        let up = bench.scaler(&cloud).run(bench.observer(&cloud), automatic(Change::Up(1)), Arc::new(|_| {})).await;
+        assert!(matches!(up.outcome, Some(Outcome::Refused(_))) && bench.creates() == 0, "{tag}: {:?}", up.outcome);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_operation_stops_at_once_and_is_finished_whatever_it_waits_for() {
     for lag in ["lag = '60s'", "lag = '60s', late_share = 0.5"] {
         for (change, seconds) in
