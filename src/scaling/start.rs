@@ -11,7 +11,7 @@ use super::run::lock;
 use super::work::DropletWork;
 use super::{Change, Phase, Plan};
 use crate::cloud::Cloud;
-use crate::cluster::{FailureClass, Lock, Marker, Observation, Pause, Role, TemporaryLimits, elapsed};
+use crate::cluster::{FailureClass, Lock, Marker, Observation, Pause, Role, TemporaryLimits, elapsed, legacy};
 use crate::policy::Refusal;
 
 impl<C: Cloud> DropletWork<'_, C> {
@@ -49,7 +49,8 @@ impl<C: Cloud> DropletWork<'_, C> {
         current.limits = TemporaryLimits::parse_all(&self.run.spec.clone_prefix, &base_tags);
         let planned = self.run.plan(&observation, self.run.plan_options())?;
         let droplets = planned.existing().iter().filter_map(|planned| observation.member(planned.droplet));
-        for member in droplets.filter(|member| member.role == Role::Clone) {
+        // The observation adds tags to clones of the first version, which no response has.
+        for member in droplets.filter(|member| member.role == Role::Clone && !legacy::is_marked(&member.droplet)) {
             self.run.cloud.remember(&member.droplet);
         }
         Ok((observation, planned))

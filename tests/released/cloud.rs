@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use dropscale::cluster::{Nonce, Role};
 use dropscale::journal::{Author, JournalWriter};
-use dropscale::scaling::Outcome;
+use dropscale::scaling::{Change, OperationState, Outcome};
 use dropscale::simulator::SimulatedCloud;
 use dropscale::worker::Controller;
 use serde::Deserialize;
 
 use crate::jobs::{BACKLOG, workers};
 use crate::release::driver::MINUTE;
-use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP};
+use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP, by_hand};
+use crate::scaling::late::LATE;
 
 const RELEASES: [(&str, &str); 4] = [
     ("2f7c62e", include_str!("2f7c62e/cloud.toml")),
@@ -54,6 +55,11 @@ async fn unfinished_operations_of_every_release_are_finished_or_undone() {
             for tag in &state.base_tags {
                 bench.tag_base(&dated(tag));
             }
+            let report = |state: &OperationState| {
+                assert_ne!(state.current().and_then(|now| now.note.as_deref()), Some(LATE), "the API is on time");
+            };
+            tokio::time::sleep(Duration::from_secs(60)).await;
+            bench.controller().run(by_hand(Change::Recover), Arc::new(report), std::future::pending()).await;
             bench.settle().await;
             bench.check_settled(&context);
             if !state.tags.iter().any(|tag| tag.contains("pending")) {

@@ -12,6 +12,9 @@ use tokio::time::{Instant, sleep};
 use super::bench::{Bench, EPOCH, automatic, by_hand};
 use crate::release::driver::{MINUTE, OLD, cluster};
 
+/// The note of an operation that waits for a read.
+pub const LATE: &str = "waiting for DigitalOcean to show a change";
+
 const LAGS: [&str; 11] = [
     "lag = '200ms'",
     "lag = '1s'",
@@ -244,7 +247,7 @@ async fn a_wait_for_a_late_response_is_shown() {
         let shown = Arc::clone(&was_shown);
         let report = move |state: &OperationState| {
             let note = state.current().and_then(|now| now.note.as_deref());
-            shown.fetch_or(note == Some("waiting for DigitalOcean to show a change"), Ordering::Relaxed);
+            shown.fetch_or(note == Some(LATE), Ordering::Relaxed);
         };
         bench.scaler(&cloud).run(bench.observer(&cloud), by_hand(down()), Arc::new(report)).await;
         assert_eq!(was_shown.load(Ordering::Relaxed), is_late);

@@ -9,7 +9,7 @@ mod fault_deletes;
 mod fault_locking;
 pub mod faults;
 mod found;
-mod late;
+pub mod late;
 mod lease;
 mod like_the_base;
 mod limits;
