@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{Droplet, DropletId, DropletStatus, Health, Metric, OperationTag, Reading, Role, elapsed};
+use super::{Droplet, DropletId, DropletStatus, Health, LoadBalancer, Metric, OperationTag, Reading, Role, elapsed};
 
 /// How long DigitalOcean may take to create a droplet. Restoring a large snapshot takes up to half an hour.
 const LONGEST_CREATION: Duration = Duration::from_secs(3600);
@@ -129,11 +129,16 @@ pub struct MassFailure {
 }
 
 impl MassFailure {
-    pub(crate) fn find<'a>(members: impl Iterator<Item = &'a Member>) -> Option<Self> {
+    pub(crate) fn find<'a>(members: impl Iterator<Item = &'a Member>, balancer: Option<&LoadBalancer>) -> Option<Self> {
+        // A clone that has lost the cluster's tag can still be checked.
+        let is_checked = |member: &&Member| {
+            let is_behind = member.attached || balancer.is_some_and(|balancer| balancer.sends_to(&member.droplet));
+            is_behind && member.is_active() && !member.is_unfinished()
+        };
         let (mut failing, mut checked) = (0, 0);
-        for member in members.filter(|member| member.is_in_rotation()) {
+        for member in members.filter(is_checked) {
             checked += 1;
-            failing += usize::from(!member.serves());
+            failing += usize::from(member.health == Health::Unhealthy);
         }
         (failing * 2 > checked).then_some(Self { failing, checked })
     }

@@ -236,7 +236,7 @@ impl Observation {
     /// nothing is removed because of it.
     #[must_use]
     pub fn mass_failure(&self) -> Option<MassFailure> {
-        MassFailure::find(self.members.iter())
+        MassFailure::find(self.members.iter(), self.load_balancer.as_ref())
     }
 
     /// Returns true if most workers fail `clone.check`, and the last new clone has failed it, too. More clones would not pass it either, so
@@ -249,7 +249,8 @@ impl Observation {
     /// Like [`Self::mass_failure`], now or as soon as this droplet is gone.
     #[must_use]
     pub fn mass_failure_without(&self, id: DropletId) -> Option<MassFailure> {
-        self.mass_failure().or_else(|| MassFailure::find(self.members.iter().filter(|m| m.droplet.id != id)))
+        let others = self.members.iter().filter(|m| m.droplet.id != id);
+        self.mass_failure().or_else(|| MassFailure::find(others, self.load_balancer.as_ref()))
     }
 
     /// Returns true if enough droplets serve without this one. The last healthy droplet always has to stay.

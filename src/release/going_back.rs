@@ -18,7 +18,10 @@ impl Rollout<'_> {
     fn may_remove_first(&self) -> bool {
         let observation = self.observation;
         let is_bad = |m: &Member| m.role == Role::Clone && observation.image_of(m) == Some(self.release.other.image);
-        let among_others = MassFailure::find(observation.members.iter().filter(|member| !is_bad(member)));
+        let among_others = MassFailure::find(
+            observation.members.iter().filter(|member| !is_bad(member)),
+            observation.load_balancer.as_ref(),
+        );
         self.is_going_back() && observation.mass_failure().and(among_others).is_none()
     }
 

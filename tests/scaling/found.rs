@@ -317,3 +317,15 @@ async fn a_clone_that_returns_to_the_cluster_while_another_drains_stays() {
     assert_eq!(bench.names(), ["web002"]);
     assert_eq!((bench.clones()[0].attached, &*bench.clones()[0].tags), (true, &["web".to_owned()][..]));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_clone_without_the_clusters_tag_counts_towards_a_mass_failure() {
+    let bench = Bench::new(&format!("{FAST}\ncluster = {{ clones = 2 }}"));
+    for name in ["web001", "web002"] {
+        bench.by_hand(name, |world, id| world.set_unhealthy(id, true));
+    }
+    bench.by_hand("web002", |world, id| world.untag_droplet("web", id).unwrap());
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    let failure = bench.observer(&bench.cloud(1)).read_with_health().await.unwrap().mass_failure();
+    assert_eq!(failure.map(|it| (it.failing, it.checked)), Some((2, 3)));
+}
