@@ -92,6 +92,8 @@ pub struct Checker {
     operating: BTreeMap<u32, Lock>,
     /// New droplets that the controller which created them has not seen yet.
     unasked: BTreeSet<(u32, u64)>,
+    /// The droplets that have ever been behind the load balancer.
+    joined: BTreeSet<u64>,
     /// For each droplet, when it got the tag for the last check of a removal.
     checked: BTreeMap<u64, Timestamp>,
     broken: Option<String>,
@@ -119,6 +121,7 @@ impl Checker {
             others: BTreeMap::new(),
             operating: BTreeMap::new(),
             unasked: BTreeSet::new(),
+            joined: BTreeSet::new(),
             checked: BTreeMap::new(),
             broken: None,
             steps: VecDeque::new(),
@@ -229,6 +232,7 @@ impl Checker {
         self.step(now, &format!("{:>7}  {} {}", call.caller, call.method, call.path));
         let before = std::mem::replace(&mut self.droplets, after);
         self.follow_limits(now);
+        self.joined.extend(before.iter().filter(|(_, seen)| seen.attached).map(|(id, _)| *id));
         let changes = |(id, is): (&u64, &Seen)| {
             let Some(was) = before.get(id) else { return false };
             // The load balancer checks a droplet that joins for a while before it calls it healthy.
@@ -333,7 +337,7 @@ impl Checker {
         let id: u64 = call.path.strip_prefix("/v2/droplets/")?.strip_suffix("/actions")?.parse().ok()?;
         let is_working = before.get(&id).is_some_and(|d| d.answers && d.status == "active");
         let is_alone = !self.in_rotation(before).any(|d| d.answers);
-        (is_working && is_alone && self.is_health_known(now))
+        (is_working && is_alone && self.joined.contains(&id) && self.is_health_known(now))
             .then(|| format!("droplet {id} is shut down although no other droplet is healthy"))
     }
 
