@@ -138,7 +138,7 @@ impl Bill {
 }
 
 impl Month<'_> {
-    /// Returns what the clones cost that no longer exist. Only their names are left, and an item without any ID may be one.
+    /// Returns the cost of deleted clones. Only their names are left, and an item without any ID may be one.
     fn deleted(&self, observation: &Observation, spec: &ClusterSpec) -> Vec<Option<BillPart>> {
         let is_deleted = |item: &&InvoiceItem| {
             let name = item.description.split(' ').next().unwrap_or_default();

@@ -37,7 +37,7 @@ impl Rollout<'_> {
         (has_room && (!clone.serves() || self.observation.can_spare(id, self.policy.min))).then_some(id)
     }
 
-    /// Returns the limit because of which a bad worker has to leave first. It keeps its place until its last job has ended, so its removal
+    /// Returns the limit that forces a bad worker to leave first. It keeps its place until its last job has ended, so its removal
     /// is a step of its own.
     pub fn must_drain_for_room(&self) -> Option<Refusal> {
         let limit = self.room(false).err().filter(|_| !self.spec.has_load_balancer())?;

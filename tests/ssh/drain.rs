@@ -19,7 +19,7 @@ fn script() -> &'static str {
     WORKERS.split("```").find_map(|block| block.strip_prefix("sh\n#!/bin/sh\n")).unwrap()
 }
 
-/// Runs `down` for a clone that nobody has logged in to yet. Its keys are files with their options, and `systemctl` exits with `code`.
+/// Runs `down` for a clone whose host key is still unknown. Its keys are files with their options, and `systemctl` exits with `code`.
 /// Returns whether the worker was asked to stop, and whether the clone was deleted.
 fn down(script: &str, keys: &[(&str, &str)], code: u8) -> Option<(bool, bool)> {
     let fleet = Fleet::start(1)?;

@@ -19,7 +19,7 @@ pub enum Fact {
     Snapshot(String),
 }
 
-/// A kind of request. Each can be late by itself.
+/// A kind of request. One can be late while the others are on time.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Query {
     Droplet(DropletId),

@@ -76,7 +76,7 @@ pub fn heading(context: &Context, group: &Group, is_selected: bool, is_folded: b
     Line::from(vec![name, Span::styled(format!("{}{count}  {kind}", if is_folded { " …" } else { "" }), theme.label)])
 }
 
-/// Describes a group of which the account lists no droplet. A global load balancer needs none.
+/// Describes a group without any listed droplet. A global load balancer needs none.
 fn describe_empty(group: &Group) -> Option<String> {
     let unlisted = group.balancer.as_ref().map(|balancer| balancer.members.len());
     let unlisted = unlisted.or(group.pool().map(|pool| pool.members.len())).unwrap_or(0);
