@@ -46,8 +46,11 @@ fn start(api: &Api) -> (Service, String) {
 fn hold_scaling(api: &Api) -> Sender<()> {
     let (hold, release) = channel();
     api.world.with(|world| {
+        // The lock needs the base droplet, and does not wait long for it.
+        let newest = world.droplets().map(|droplet| droplet.id).max();
         world.inject(move |call| {
-            let is_new_clone = call.method == "GET" && call.path.starts_with("/v2/droplets/");
+            let id = call.path.strip_prefix("/v2/droplets/").and_then(|id| id.parse().ok());
+            let is_new_clone = call.method == "GET" && id > newest;
             let is_held = release.try_recv() == Err(TryRecvError::Empty);
             if is_held && is_new_clone { ApiFault::Error(ApiError::new(503, "busy")) } else { ApiFault::None }
         });
@@ -213,7 +216,7 @@ fn idle_connections_block_neither_monitoring_nor_a_client_that_scales() {
         let address = address.clone();
         std::thread::spawn(move || get(&address, "/?op=up", &trusted()).1)
     };
-    while !api.requests().iter().any(|request| request.starts_with("GET /v2/droplets/")) {
+    while api.droplets().len() < 3 {
         std::thread::yield_now();
     }
     let mut idle: Vec<TcpStream> = (0..200).map(|_| TcpStream::connect(&address).unwrap()).collect();
