@@ -1,5 +1,6 @@
 //! The simulated DigitalOcean API on a local port, for tests that run the program.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
@@ -7,9 +8,12 @@ use std::time::Duration;
 use dropscale::cloud::{Clock, SystemClock};
 use dropscale::simulator::{Scenario, SharedWorld, World, http};
 use jiff::{SignedDuration, Timestamp};
+use regex::Regex;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
+
+use crate::torture::run::recording;
 
 /// Runs the servers of all tests.
 static RUNTIME: LazyLock<Runtime> =
@@ -153,6 +157,19 @@ impl Api {
     /// Returns true if no request tried to change anything.
     pub fn is_unchanged(&self) -> bool {
         changes(self.requests()).is_empty()
+    }
+}
+
+/// Only changes are recorded, without their numbers: the rest depends on the clock.
+impl Drop for Api {
+    fn drop(&mut self) {
+        thread_local!(static ACCOUNTS: Cell<u32> = const { Cell::new(0) });
+        if recording::folder().is_some() {
+            let name =
+                format!("{}-{}", std::thread::current().name().unwrap_or(""), ACCOUNTS.replace(ACCOUNTS.get() + 1));
+            let numbers = Regex::new("[0-9a-f-]*[0-9][0-9a-f]*").unwrap();
+            recording::record(&name, changes(self.requests()).iter().map(|line| numbers.replace_all(line, "N").into()));
+        }
     }
 }
 

@@ -10,6 +10,7 @@ mod jobs;
 mod old;
 mod people;
 mod plan;
+pub mod recording;
 mod releases;
 mod settled;
 pub mod workers;
@@ -20,7 +21,7 @@ use std::time::Duration;
 
 use chaos::Chaos;
 use checker::Checker;
-use dropscale::simulator::{SharedWorld, TokioClock};
+use dropscale::simulator::{Call, SharedWorld, TokioClock};
 use jiff::Timestamp;
 pub use plan::LATE_SEEDS;
 use plan::Plan;
@@ -108,7 +109,12 @@ pub fn start(seed: u64, verbose: bool) -> Result<Tally, Broken> {
     let plan = Arc::new(Plan::of(seed));
     let checker = Arc::new(Mutex::new(Checker::of(&plan, verbose)));
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
-    let ended = runtime.block_on(async { RandomRun::begin(plan, Arc::clone(&checker)).run().await });
+    let ended = runtime.block_on(async {
+        let run = RandomRun::begin(plan, Arc::clone(&checker));
+        let ended = run.clone().run().await;
+        run.record();
+        ended
+    });
     // Stop the controllers before reading the result.
     drop(runtime);
     let checker = lock(&checker);
@@ -149,6 +155,9 @@ impl RandomRun {
         let workers = Workers::new(&world, Queue::default());
         world.with(|world| {
             plan.set_up(world);
+            if recording::folder().is_some() {
+                world.keep_log();
+            }
             lock(&checker).begin(world);
             let fates = Arc::clone(&chaos);
             world.inject(move |call| lock(&fates).fate(call));
@@ -200,6 +209,11 @@ impl RandomRun {
                 _ => {}
             }
         }
+    }
+
+    fn record(&self) {
+        let line = |call: &Call| format!("{} {} {} {}", call.at_ms - EPOCH * 1000, call.caller, call.method, call.path);
+        self.world.with(|world| recording::record(&format!("seed-{}", self.plan.seed), world.log().iter().map(line)));
     }
 
     /// Waits, unless a check fails.
