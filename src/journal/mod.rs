@@ -23,7 +23,7 @@ pub use writer::JournalWriter;
 
 use crate::cloud::{RecentRequests, ServerClock};
 use crate::cluster::{Droplet, DropletId, Nonce};
-use crate::scaling::{Operation, OperationState, Reporter};
+use crate::scaling::{Operation, OperationState, Order, Reporter};
 
 /// The journal of one cluster.
 #[derive(Clone)]
@@ -65,10 +65,14 @@ impl Journal {
     /// Returns a reporter that records each step of an operation, with its recent requests. First it records the decision that led
     /// to the operation. `report` receives the steps as well.
     pub fn record(&self, operation: &Operation, recent: RecentRequests, report: Reporter) -> Reporter {
+        self.record_order(&operation.clone().into(), recent, report)
+    }
+
+    pub(crate) fn record_order(&self, order: &Order, recent: RecentRequests, report: Reporter) -> Reporter {
         let Some(writer) = self.writer.clone() else { return report };
         let (cluster, account, clock) = (self.cluster.clone(), self.account.clone(), self.clock.clone());
-        if let Some(decision) = &operation.decision {
-            let record = Record::from_decision(&cluster, decision, operation.kind());
+        if let Some(decision) = &order.decision {
+            let record = Record::from_decision(&cluster, decision, order.kind());
             writer.write(Record { account: account.clone(), ..record });
         }
         let steps = Mutex::new(Steps::default());

@@ -36,7 +36,7 @@ impl<C: Cloud> DropletWork<'_, C> {
 
     /// While most droplets are failing, only manual operations may remove one, and a release that has replaced it by a healthy one.
     fn check_mass_failure(&self, observation: &Observation) -> Result<(), Refusal> {
-        let is_manual = !self.run.is_recovery() && self.run.operation.is_requested();
+        let is_manual = !self.run.is_recovery() && self.run.order.is_requested();
         let is_allowed = is_manual || self.run.is_release();
         observation.mass_failure().filter(|_| !is_allowed).map_or(Ok(()), |failure| Err(Refusal::MassFailure(failure)))
     }

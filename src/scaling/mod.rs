@@ -17,6 +17,7 @@ mod leave;
 mod minimum;
 mod operation;
 mod operations;
+mod order;
 mod plan;
 mod progress;
 mod release_tags;
@@ -37,6 +38,7 @@ pub use operation::{Operation, OperationKind};
 pub use operations::{
     Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests, unfinished_clones,
 };
+pub(crate) use order::{Intent, Order};
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
 pub use run::Reporter;

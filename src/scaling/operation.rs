@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
-use super::{Change, Phase};
+use super::{Change, Order, Phase};
 use crate::cluster::DropletId;
 use crate::policy::{Decision, ScalingAction};
 
@@ -40,13 +40,7 @@ impl Operation {
     /// The reason for it, human-readable.
     #[must_use]
     pub fn reason(&self) -> String {
-        match &self.decision {
-            _ if self.change == Change::Recover => "an earlier operation is unfinished".to_owned(),
-            // The decision only says that scaling can wait.
-            _ if self.change == Change::Replace => "a new version is being released".to_owned(),
-            Some(decision) => decision.why(),
-            None => "requested by hand".to_owned(),
-        }
+        Order::from(self.clone()).reason()
     }
 }
 

@@ -110,7 +110,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         let is_intended = if self.run.is_release() {
             observation.member(clone.id).is_some_and(Member::is_off)
         } else {
-            self.run.is_recovery() || self.run.operation.is_requested()
+            self.run.is_recovery() || self.run.order.is_requested()
         };
         if had_left && !is_intended {
             return Err(Refusal::NotRemovable { name: clone.name.clone(), why: NotRemovable::Detached }.into());

@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout};
 use super::lease::{Lease, RETRY_AFTER, host_name};
 use super::result::{DropletResult, Stop};
 use super::work::DropletWork;
-use super::{Change, CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions};
+use super::{Change, CloneProgress, OperationState, Order, Outcome, Plan, PlanOptions};
 use crate::cloud::{Cloud, CloudError, ConsistentCloud};
 use crate::cluster::{
     ClusterSpec, Droplet, DropletId, FailureClass, LabelledSeries, Marker, Member, Nonce, Observation, OperationTag,
@@ -44,7 +44,7 @@ pub(super) struct Run<C> {
     pub spec: Arc<ClusterSpec>,
     /// The configured policy.
     pub policy: Arc<Policy>,
-    pub operation: Operation,
+    pub order: Order,
     pub nonce: Nonce,
     pub reader: AsyncMutex<Reader<C>>,
     /// The last health checks that a clone of a batch has read, and when.
@@ -79,21 +79,21 @@ impl<C: Cloud> Run<C> {
     }
 
     pub fn plan_options(&self) -> PlanOptions<'_> {
-        PlanOptions { own: Some(&self.nonce), force: self.operation.is_requested() }
+        PlanOptions { own: Some(&self.nonce), force: self.order.is_requested() }
     }
 
     pub fn plan(&self, observation: &Observation, options: PlanOptions<'_>) -> Result<Plan, Refusal> {
-        self.operation.change.plan(observation, &self.spec, &self.policy.in_force(observation), options)
+        self.order.intent.plan(observation, &self.spec, &self.policy.in_force(observation), options)
     }
 
     /// Returns true if it finishes interrupted operations.
     pub fn is_recovery(&self) -> bool {
-        self.operation.change == Change::Recover
+        self.order.intent.is_recovery()
     }
 
     /// Returns true if it replaces clones by those of another version.
     pub fn is_release(&self) -> bool {
-        self.operation.change == Change::Replace
+        self.order.intent == Change::Replace.into()
     }
 
     /// Decides about the backoff of the release. Only the first call counts.
@@ -109,7 +109,7 @@ impl<C: Cloud> Run<C> {
     /// Returns the tag of the scaling record, after which the cluster has this many droplets.
     pub fn record_tag(&self, observation: &Observation, count_after: usize) -> &String {
         self.record_tag.get_or_init(|| {
-            let reason = match &self.operation.decision {
+            let reason = match &self.order.decision {
                 Some(decision) => decision.logged_reason(),
                 None => RecordedReason::word("manual"),
             };

@@ -8,7 +8,7 @@ use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 
 use super::result::{Done, DropletResult, HOW_TO_FINISH, Stop, summarize};
 use super::run::{Reader, Reporter, Run, lock};
-use super::{CloneProgress, Operation, OperationKind, OperationState};
+use super::{CloneProgress, Operation, OperationKind, OperationState, Order};
 use crate::cloud::Cloud;
 use crate::cluster::{Backoff, ClusterSpec, FailureClass, Nonce};
 use crate::observe::Observer;
@@ -41,7 +41,11 @@ impl<C: Cloud> Scaler<C> {
 
     /// Runs an operation until it ends.
     pub async fn run(&self, observer: Observer<C>, operation: Operation, report: Reporter) -> OperationState {
-        let run = self.start(observer, operation, report);
+        self.run_order(observer, operation.into(), report).await
+    }
+
+    pub(crate) async fn run_order(&self, observer: Observer<C>, order: Order, report: Reporter) -> OperationState {
+        let run = self.start(observer, order, report);
         let results = self.supervise(&run).await;
         self.finish(&run, results).await
     }
@@ -57,7 +61,7 @@ impl<C: Cloud> Scaler<C> {
         let work = async move {
             let _running = running;
             let results = self.unless_stopped(run.work()).await;
-            let results = results.unwrap_or_else(|| Err(interrupted(run.operation.kind())));
+            let results = results.unwrap_or_else(|| Err(interrupted(run.order.kind())));
             let results = results.unwrap_or_else(|stop| vec![Err(stop)]);
             self.unless_stopped(conclude(run, &results)).await;
             results
@@ -74,12 +78,12 @@ impl<C: Cloud> Scaler<C> {
         }
     }
 
-    fn start(&self, observer: Observer<C>, operation: Operation, report: Reporter) -> Run<C> {
+    fn start(&self, observer: Observer<C>, order: Order, report: Reporter) -> Run<C> {
         let nonce = (self.nonces)();
         let state = OperationState {
             nonce: nonce.clone(),
-            kind: operation.kind(),
-            reason: operation.reason(),
+            kind: order.kind(),
+            reason: order.reason(),
             started_at: self.cloud.clock().now(),
             clones: vec![CloneProgress::default()],
             outcome: None,
@@ -91,7 +95,7 @@ impl<C: Cloud> Scaler<C> {
             cloud,
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),
-            operation,
+            order,
             nonce,
             health_checks: AsyncMutex::default(),
             turn: AsyncMutex::default(),
@@ -126,7 +130,7 @@ impl<C: Cloud> Scaler<C> {
 
 /// Does what the next holder of the lock relies on.
 async fn conclude<C: Cloud>(run: &Run<C>, results: &[DropletResult]) {
-    if run.operation.kind().is_scaling {
+    if run.order.kind().is_scaling {
         update_backoff(run, results).await;
     }
     if run.base().is_some() {

@@ -9,7 +9,7 @@ use super::lease::Lease;
 use super::result::Stop;
 use super::run::lock;
 use super::work::DropletWork;
-use super::{Change, Phase, Plan};
+use super::{Change, Intent, Phase, Plan};
 use crate::cloud::Cloud;
 use crate::cluster::{FailureClass, Lock, Marker, Observation, Pause, Role, TemporaryLimits, elapsed, legacy};
 use crate::policy::Refusal;
@@ -19,7 +19,7 @@ impl<C: Cloud> DropletWork<'_, C> {
     /// the first plan is refused, nothing was written.
     pub async fn lock_cluster(&self) -> Result<(Arc<Observation>, Plan), Stop> {
         self.enter(Phase::Lock);
-        let is_release = self.run.operation.kind().is_of_release();
+        let is_release = self.run.order.kind().is_of_release();
         let known_base = self.run.reader.lock().await.observer.base();
         // The driver of a release has just planned its step.
         let base = if let Some(base) = known_base.filter(|_| is_release) {
@@ -62,7 +62,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         let now = self.run.cloud.clock().now();
         let pauses = base_tags.iter().filter_map(|tag| Pause::parse(&self.run.spec.clone_prefix, tag));
         match pauses.map(|pause| elapsed(now, pause.until)).max() {
-            Some(remaining) if !remaining.is_zero() && !self.run.operation.is_requested() => {
+            Some(remaining) if !remaining.is_zero() && !self.run.order.is_requested() => {
                 Err(Refusal::Paused { remaining })
             }
             _ => Ok(()),
@@ -71,7 +71,7 @@ impl<C: Cloud> DropletWork<'_, C> {
 
     /// Refuses an automatic operation whose decision was made on a list that lacked the backoff. A release has its own.
     fn check_backoff(&self, observation: &Observation) -> Result<(), Refusal> {
-        let applies = !self.run.operation.is_requested() && !self.run.is_release();
+        let applies = !self.run.order.is_requested() && !self.run.is_release();
         let Some((backoff, remaining)) = observation.backoff(&self.run.spec.timing).filter(|_| applies) else {
             return Ok(());
         };
@@ -111,10 +111,12 @@ impl<C: Cloud> DropletWork<'_, C> {
             self.check_lock().await?;
             let started_at = Instant::now();
             let read = async {
-                match self.run.operation.change {
-                    Change::Up(_) => reader.observer.read().await,
-                    Change::Deploy(_) if lock(&self.run.state).droplet().is_some() => reader.observer.read().await,
-                    Change::Deploy(_) => Box::pin(reader.observer.read_for_release()).await,
+                match self.run.order.intent {
+                    Intent::Change(Change::Up(_)) => reader.observer.read().await,
+                    Intent::Change(Change::Deploy(_)) if lock(&self.run.state).droplet().is_some() => {
+                        reader.observer.read().await
+                    }
+                    Intent::Change(Change::Deploy(_)) => Box::pin(reader.observer.read_for_release()).await,
                     _ => reader.observer.read_with_health().await,
                 }
             };
@@ -139,7 +141,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         let Some(base) = self.run.base() else { return Ok(()) };
         let marker = *self.run.marker.get_or_init(|| Marker { at: self.run.cloud.clock().now() });
         self.tag(&marker.tag(&self.run.spec.clone_prefix), base).await?;
-        if self.run.operation.is_requested() {
+        if self.run.order.is_requested() {
             return Ok(());
         }
         let tags = self.read(|| self.run.cloud.droplet(base)).await?.map(|droplet| droplet.tags).unwrap_or_default();

@@ -74,7 +74,7 @@ impl<C: Cloud> DropletWork<'_, C> {
         let may_give_up = droplets.len() > 1 && observation.releasing.is_none();
         let mut responses_without_health = 0_u32;
         // A result from before a command says nothing about the droplet after it.
-        let is_rolling = matches!(self.run.operation.change, super::Change::Roll(_));
+        let is_rolling = self.run.order.kind() == super::OperationKind::ROLL;
         let returned_at = is_rolling.then(|| self.run.cloud.clock().now());
         // After an outage, a later operation continues an addition. Nothing continues a rolling command.
         let timeout = timing.health_known() + if is_rolling { OUTAGE_PATIENCE } else { Duration::ZERO };

@@ -15,8 +15,8 @@ use crate::cloud::Cloud;
 use crate::cloud::digitalocean::Client;
 use crate::policy::Refusal;
 use crate::program::json::{info, operation, refused};
-use crate::scaling::{Operation, OperationKind};
-use crate::worker::{AppState, ClusterState, Command, ConnectionState, Event, EventKind};
+use crate::scaling::{OperationKind, Order};
+use crate::worker::{AppState, ClusterState, ConnectionState, Event, EventKind};
 
 /// How long the API's own description of the droplets is kept, so that no client can use up the API requests.
 const CACHE_TIME: Duration = Duration::from_secs(60);
@@ -137,11 +137,11 @@ async fn scale(running: &Running, kind: &OperationKind) -> Value {
     if request.is_err() || before.clusters[0].is_operating() {
         return refused(&Refusal::InFlight { host: None, lock_expires_in: None }.to_string());
     }
-    let command = match command(&before, kind) {
-        Ok(command) => command,
+    let order = match order(&before, kind) {
+        Ok(order) => order,
         Err(refusal) => return refused(&refusal),
     };
-    if running.handle.commands.send(command).await.is_err() {
+    if !running.handle.order(0, order) {
         return refused(STOPPED);
     }
     let before = before.clusters[0].events.last().map(|event| (event.id, event.count));
@@ -154,15 +154,14 @@ async fn scale(running: &Running, kind: &OperationKind) -> Value {
     }
 }
 
-fn command(state: &AppState, kind: &OperationKind) -> Result<Command, String> {
+fn order(state: &AppState, kind: &OperationKind) -> Result<Order, String> {
     let cluster = &state.clusters[0];
     let unknown = || documents::NOT_READ.to_owned();
     if let Some(refusal) = state.refusal() {
         return Err(refusal.to_string());
     }
     let plan = (kind.request)(None).and_then(|change| cluster.plan(&change)).ok_or_else(unknown)?;
-    let operation = Operation::requested(plan.map_err(|refusal| refusal.to_string())?.change);
-    Ok(Command::Run { cluster: 0, operation })
+    Ok(Order::requested(plan.map_err(|refusal| refusal.to_string())?.change))
 }
 
 /// Returns the event that ends an operation, if it is newer than `before`, an event's id and count.

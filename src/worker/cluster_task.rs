@@ -30,7 +30,7 @@ use crate::cloud::{Cloud, CloudError, TagSummary};
 use crate::cluster::{Bill, DropletId, INVOICE_INTERVAL, InvoiceItem, Metric, Observation, ScalingRecord, elapsed};
 use crate::findings::Level;
 use crate::policy::{Policy, ScalingMode};
-use crate::scaling::{OperationState, Reporter};
+use crate::scaling::{OperationState, Order, Reporter};
 
 /// Clusters in the background are refreshed at this multiple of the normal interval.
 const BACKGROUND_INTERVAL_FACTOR: u32 = 5;
@@ -38,9 +38,15 @@ const BACKGROUND_INTERVAL_FACTOR: u32 = 5;
 /// The shortest interval between refreshes during an operation.
 const MIN_OPERATION_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
+/// What the task of a cluster receives.
+pub(super) enum Instruction {
+    Command(Command),
+    Order(Order),
+}
+
 /// What survives a crash of the task: pending commands, the view state that they set, and the configured policy.
 pub(super) struct Inbox {
-    pub commands: mpsc::UnboundedReceiver<Command>,
+    pub commands: mpsc::UnboundedReceiver<Instruction>,
     /// The configured policy. The published one only has the limits that apply now.
     pub policy: Arc<Policy>,
     /// Whether this is the cluster that is shown.
@@ -88,6 +94,8 @@ pub(super) struct ClusterTask<'a, C> {
     history_range: Duration,
     samples_revision: Option<u64>,
     operation: Option<JoinHandle<OperationState>>,
+    /// A confirmed operation that waits for another one.
+    queued: Option<Order>,
     /// A changed configuration, which waits for the end of the operation.
     new_setup: Option<ClusterSetup>,
     reporter: Reporter,
@@ -128,6 +136,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
             history_range: range,
             samples_revision: None,
             operation: None,
+            queued: state.queued.clone().map(Order::from),
             new_setup: None,
             reporter: Arc::new(move |state: &OperationState| {
                 // Fails if this task has crashed.
@@ -154,13 +163,14 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
             tokio::select! {
                 // The progress of an operation must come before its end.
                 biased;
-                command = self.inbox.commands.recv() => {
-                    let Some(command) = command else {
+                instruction = self.inbox.commands.recv() => match instruction {
+                    Some(Instruction::Command(command)) => self.handle_command(&command),
+                    Some(Instruction::Order(order)) => self.run_requested(order),
+                    None => {
                         self.announce(false).await;
                         return None;
-                    };
-                    self.handle_command(&command);
-                }
+                    }
+                },
                 Some(progress) = self.progress.recv() => self.handle_progress(progress),
                 Some(result) = OptionFuture::from(self.operation.as_mut()) => self.handle_operation_end(result),
                 Some(job) = self.jobs.join_next() => self.handle_job(job),
@@ -180,7 +190,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
                 self.refresh_soon();
             }
             Command::Auto { on, .. } => self.set_autoscaling(on),
-            Command::Run { ref operation, .. } => self.run_requested(operation.clone()),
+            Command::Run { ref operation, .. } => self.run_requested(operation.clone().into()),
             Command::Focus { cluster } => {
                 self.inbox.is_focused = cluster == self.index;
                 self.schedule();

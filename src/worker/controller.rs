@@ -18,8 +18,8 @@ use crate::journal::{Journal, JournalWriter};
 use crate::observe::{MetricSelection, Observer, Samples};
 use crate::policy::{Decision, ForecastMode, Policy, Refusal, ScalingAction, ScalingMode, decide};
 use crate::scaling::{
-    Change, Nonces, Operation, OperationState, Plan, PlanOptions, Reporter, Selection, delete_tags, expired_tags,
-    has_recent_unused_tags, has_unfinished, unused_tags,
+    Change, Intent, Nonces, Operation, OperationState, Order, Plan, PlanOptions, Reporter, Selection, delete_tags,
+    expired_tags, has_recent_unused_tags, has_unfinished, unused_tags,
 };
 
 /// How often the whole account is searched for unused tags.
@@ -298,7 +298,16 @@ impl<C: Cloud> Controller<C> {
     /// Runs an operation until it ends. When `stop` resolves, it releases its lock and ends early. Any
     /// controller can continue it.
     pub async fn run(&self, operation: Operation, report: Reporter, stop: impl Future<Output = ()>) -> OperationState {
-        self.runner().run(operation, report, stop).await
+        self.run_order(operation.into(), report, stop).await
+    }
+
+    pub(crate) async fn run_order(
+        &self,
+        order: Order,
+        report: Reporter,
+        stop: impl Future<Output = ()>,
+    ) -> OperationState {
+        Box::pin(self.runner().run(order, report, stop)).await
     }
 
     /// Does what autoscaling does after an evaluation: tells other machines about it, deletes expired tags, and runs the operation that
@@ -319,17 +328,17 @@ impl<C: Cloud> Controller<C> {
         if let Some(operation) = evaluation.due_operation(&self.spec) {
             return Some(self.run(operation, report, stop).await);
         }
-        let operation = tokio::select! {
+        let order = tokio::select! {
             biased;
-            operation = self.removal_after_drains(evaluation) => operation?,
+            order = self.removal_after_drains(evaluation) => order?,
             () = &mut stop => return None,
         };
-        Some(self.run(operation, report, stop).await)
+        Some(self.run_order(order, report, stop).await)
     }
 
     /// Returns the operation that removes the clones which the drain command reports idle now. The next run may come too late for that.
-    async fn removal_after_drains(&mut self, evaluation: &Evaluation) -> Option<Operation> {
+    async fn removal_after_drains(&mut self, evaluation: &Evaluation) -> Option<Order> {
         let is_due = Box::pin(self.wait_for_drains(DRAIN_PATIENCE)).await && !evaluation.is_delayed(&self.spec);
-        is_due.then(|| Operation { change: Change::Recover, decision: Some(Arc::clone(&evaluation.decision)) })
+        is_due.then(|| Order { intent: Intent::RemoveIdle, decision: Some(Arc::clone(&evaluation.decision)) })
     }
 }

@@ -7,7 +7,7 @@ use crate::cluster::ClusterSpec;
 use crate::journal::Journal;
 use crate::observe::Observer;
 use crate::policy::Policy;
-use crate::scaling::{Nonces, Operation, OperationState, Outcome, Reporter, Scaler};
+use crate::scaling::{Nonces, OperationState, Order, Outcome, Reporter, Scaler};
 
 /// Returns true if a requested operation may start after this recovery. If the recovery was refused, another controller was
 /// faster, or the next operation is refused for the same reason.
@@ -36,13 +36,13 @@ impl<C: Cloud> OperationRunner<C> {
     }
 
     /// Runs an operation until it ends. When `stop` resolves, it releases its lock and ends, and any controller can finish it.
-    pub async fn run(self, operation: Operation, report: Reporter, stop: impl Future<Output = ()>) -> OperationState {
+    pub async fn run(self, order: Order, report: Reporter, stop: impl Future<Output = ()>) -> OperationState {
         let recent = RecentRequests::default();
         let cloud = Arc::new(self.cloud.with_log(&recent));
         let observer = self.observer.with_cloud(Arc::clone(&cloud));
         let scaler = Scaler::new(cloud, self.spec, self.policy, self.nonces);
-        let report = self.journal.record(&operation, recent, report);
-        let mut running = Box::pin(scaler.run(observer, operation, report));
+        let report = self.journal.record_order(&order, recent, report);
+        let mut running = Box::pin(scaler.run_order(observer, order, report));
         tokio::select! {
             biased;
             state = &mut running => state,

@@ -10,14 +10,14 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use super::account::AccountTask;
-use super::cluster_task::{ClusterTask, Inbox};
+use super::cluster_task::{ClusterTask, Inbox, Instruction};
 use super::{AccountSetup, AccountState, AppState, ClusterState, Command, DemoCommand, EventKind, event};
 use crate::cloud::Cloud;
 use crate::cluster::ClusterSpec;
 use crate::journal::JournalWriter;
 use crate::live::LiveSource;
 use crate::policy::{Policy, Refusal};
-use crate::scaling::Nonces;
+use crate::scaling::{Nonces, Order};
 
 /// Commands that wait to be forwarded. The interface reports when there is no room.
 const MAX_WAITING_COMMANDS: usize = 64;
@@ -90,10 +90,16 @@ pub struct Handle {
     pub state: watch::Receiver<Arc<AppState>>,
     /// Takes commands.
     pub commands: mpsc::Sender<Command>,
+    orders: mpsc::UnboundedSender<(usize, Order)>,
     stop: watch::Sender<bool>,
 }
 
 impl Handle {
+    /// Like [`Command::Run`], for any operation. Returns false if the worker has ended.
+    pub(crate) fn order(&self, cluster: usize, order: Order) -> bool {
+        self.orders.send((cluster, order)).is_ok()
+    }
+
     /// Ends the worker. A running operation releases its lock, so that it can be continued immediately. After `longest`,
     /// this no longer waits for it.
     pub async fn stop(&self, longest: Duration) {
@@ -139,6 +145,7 @@ impl<C: Cloud> Shared<C> {
 #[must_use]
 pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
     let (commands, received) = mpsc::channel(MAX_WAITING_COMMANDS);
+    let (orders, ordered) = mpsc::unbounded_channel();
     let (stop, stopped) = watch::channel(false);
     let refusal = Refusal::from_flags(setup.read_only, setup.dry_run);
     let (publisher, state) = watch::channel(Arc::new(AppState {
@@ -178,8 +185,8 @@ pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
         sender
     };
     let tasks = (0..setup.clusters.len()).map(start_task).collect();
-    tokio::spawn(forward(received, tasks, account, setup.demo, stopped));
-    Handle { state, commands, stop }
+    tokio::spawn(forward(received, ordered, tasks, account, setup.demo, stopped));
+    Handle { state, commands, orders, stop }
 }
 
 fn initial_state(cloud: &impl Cloud, setup: &Setup, cluster: &ClusterSetup, refusal: Option<&Refusal>) -> ClusterState {
@@ -227,7 +234,8 @@ fn message(panic: &(dyn Any + Send)) -> &str {
 /// Forwards commands until the worker is stopped or all senders are gone. The tasks end with it.
 async fn forward(
     mut commands: mpsc::Receiver<Command>,
-    tasks: Vec<mpsc::UnboundedSender<Command>>,
+    mut orders: mpsc::UnboundedReceiver<(usize, Order)>,
+    tasks: Vec<mpsc::UnboundedSender<Instruction>>,
     account: Option<mpsc::UnboundedSender<Command>>,
     demo: Option<mpsc::Sender<DemoCommand>>,
     mut stopped: watch::Receiver<bool>,
@@ -237,6 +245,10 @@ async fn forward(
             biased;
             _ = stopped.wait_for(|stopped| *stopped) => return,
             Some(command) = commands.recv() => command,
+            Some((cluster, order)) = orders.recv() => {
+                let _ = tasks.get(cluster).map(|task| task.send(Instruction::Order(order)));
+                continue;
+            }
             else => return,
         };
         if let Some(account) = &account {
@@ -262,7 +274,7 @@ async fn forward(
         };
         for task in receivers {
             // A task only ends with this function.
-            let _ = task.send(command.clone());
+            let _ = task.send(Instruction::Command(command.clone()));
         }
     }
 }

@@ -227,7 +227,7 @@ impl<C: Cloud> Run<C> {
     {
         let (started_at, turns, is_stopped) = (Instant::now(), &AsyncMutex::new(()), &AtomicBool::new(false));
         // After the cooldown autoscaling decides again, since the load may have risen.
-        let is_automatic = !self.is_recovery() && !self.operation.is_requested();
+        let is_automatic = !self.is_recovery() && !self.order.is_requested();
         let removals = clones.map(|(work, leave)| async move {
             let turn = turns.lock().await;
             let clone = leave(&work);

@@ -20,7 +20,7 @@ pub use up::new_droplet;
 use super::plan::PlanContext;
 use super::result::{DropletResult, Stop};
 use super::run::Run;
-use super::{OperationKind, Plan, PlanOptions};
+use super::{Intent, OperationKind, Plan, PlanOptions};
 use crate::cloud::Cloud;
 use crate::cluster::{ClusterSpec, DropletId, Member, Observation, TemporaryLimits};
 use crate::policy::{Policy, Refusal};
@@ -159,7 +159,11 @@ pub fn change_to_count(observation: &Observation, spec: &ClusterSpec, wanted: us
 impl<C: Cloud> Run<C> {
     /// Makes the change.
     pub(super) async fn work(&self) -> Result<Vec<DropletResult>, Stop> {
-        match self.operation.change {
+        let change = match &self.order.intent {
+            Intent::Change(change) => change,
+            Intent::RemoveIdle => return self.recover().await,
+        };
+        match *change {
             Change::Up(_) => self.up().await,
             Change::Down(_) => self.down().await,
             Change::Recover => self.recover().await,

@@ -9,32 +9,41 @@ use super::ClusterTask;
 use crate::cloud::Cloud;
 use crate::cluster::DropletId;
 use crate::policy::Refusal;
-use crate::scaling::{Change, Operation, OperationState, Outcome, has_unfinished, unfinished_clones};
+use crate::scaling::{Change, OperationKind, OperationState, Order, Outcome, has_unfinished, unfinished_clones};
 use crate::worker::operation::allows_next;
 use crate::worker::{ClusterState, Evaluation, EventKind};
 
 impl<C: Cloud> ClusterTask<'_, C> {
     /// Runs an operation that the user has confirmed. Finishes an interrupted operation first.
-    pub(super) fn run_requested(&mut self, operation: Operation) {
-        let is_deployment = matches!(operation.change, Change::Deploy(_));
+    pub(super) fn run_requested(&mut self, order: Order) {
+        let is_deployment = order.kind() == OperationKind::DEPLOY;
         // Autoscaling would often be in the way of a release, so that waits.
-        let is_refused = self.operation.is_some() && !(is_deployment && self.state.queued.is_none());
+        let is_refused = self.operation.is_some() && !(is_deployment && self.queued.is_none());
         let running = || is_refused.then_some(Refusal::InFlight { host: None, lock_expires_in: None });
         if let Some(refusal) = self.shared.refusal.clone().or_else(running) {
-            return self.log_refusal(&operation, refusal);
+            return self.log_refusal(&order, refusal);
         }
         self.inbox.has_requested_release |= is_deployment;
         if self.operation.is_some() || (is_deployment && self.is_locked_by_others()) {
-            self.state.queued = Some(operation);
-            self.needs_publish = true;
+            self.queue(order);
         } else if !is_deployment
             && self.state.observation.as_ref().is_some_and(|observation| has_unfinished(observation))
         {
-            self.state.queued = Some(operation);
-            self.start(Operation::requested(Change::Recover));
+            self.queue(order);
+            self.start(Order::requested(Change::Recover));
         } else {
-            self.start(operation);
+            self.start(order);
         }
+    }
+
+    fn queue(&mut self, order: Order) {
+        (self.state.queued, self.needs_publish) = (order.operation(), true);
+        self.queued = Some(order);
+    }
+
+    fn take_queued(&mut self) -> Option<Order> {
+        self.state.queued = None;
+        self.queued.take()
     }
 
     fn is_locked_by_others(&self) -> bool {
@@ -46,9 +55,9 @@ impl<C: Cloud> ClusterTask<'_, C> {
     pub(super) fn run_queued(&mut self) {
         if self.operation.is_none()
             && !self.is_locked_by_others()
-            && let Some(operation) = self.state.queued.take()
+            && let Some(order) = self.take_queued()
         {
-            self.start(operation);
+            self.start(order);
         }
     }
 
@@ -56,9 +65,10 @@ impl<C: Cloud> ClusterTask<'_, C> {
     pub(super) fn run_due(&mut self, evaluation: &Evaluation) -> bool {
         let Some(operation) = evaluation.due_operation(&self.state.spec) else { return false };
         let refusal = self.state.plan(&operation.change).and_then(Result::err);
+        let order = Order::from(operation);
         match refusal {
-            Some(refusal) => self.log_refusal(&operation, refusal),
-            None => self.start(operation),
+            Some(refusal) => self.log_refusal(&order, refusal),
+            None => self.start(order),
         }
         true
     }
@@ -76,24 +86,24 @@ impl<C: Cloud> ClusterTask<'_, C> {
             .as_ref()
             .is_some_and(|last| has_drained || last.left_to_cloud().any(|id| ready.contains(&id)))
         {
-            self.start(Operation::requested(Change::Recover));
+            self.start(Order::requested(Change::Recover));
         } else if self.inbox.has_requested_release
             && let Some(plan) = evaluation.plan_requested_release(&self.state.spec)
         {
-            self.start(Operation::requested(plan.change));
+            self.start(Order::requested(plan.change));
         }
     }
 
-    fn log_refusal(&mut self, operation: &Operation, refusal: Refusal) {
-        let (kind, droplet) = (operation.kind(), operation.change.droplet());
+    fn log_refusal(&mut self, order: &Order, refusal: Refusal) {
+        let (kind, droplet) = (order.kind(), order.intent.droplet());
         self.log(EventKind::OperationRefused { kind, droplet, refusal });
     }
 
-    fn start(&mut self, operation: Operation) {
-        let (droplet, reason) = (operation.change.droplet(), operation.reason());
+    fn start(&mut self, order: Order) {
+        let (droplet, reason) = (order.intent.droplet(), order.reason());
         // The results of its steps tell the story of a release.
-        if !operation.kind().is_of_release() {
-            self.log(EventKind::OperationStarted { kind: operation.kind(), droplet, reason });
+        if !order.kind().is_of_release() {
+            self.log(EventKind::OperationStarted { kind: order.kind(), droplet, reason });
         }
         let runner = self.runner.fork();
         let (shared, report) = (Arc::clone(&self.shared), Arc::clone(&self.reporter));
@@ -101,7 +111,7 @@ impl<C: Cloud> ClusterTask<'_, C> {
         self.operation = Some(tokio::spawn(async move {
             let mut stopped = shared.stopped.clone();
             let stop = async { drop(stopped.wait_for(|stopped| *stopped).await) };
-            runner.run(operation, report, stop).await
+            runner.run(order, report, stop).await
         }));
         self.schedule();
     }
@@ -114,7 +124,7 @@ impl<C: Cloud> ClusterTask<'_, C> {
 
     pub(super) fn handle_operation_end(&mut self, result: Result<OperationState, JoinError>) {
         self.operation = None;
-        let mut queued = self.state.queued.take();
+        let mut queued = self.take_queued();
         let mut was_refused = false;
         match result {
             Ok(operation) => {
