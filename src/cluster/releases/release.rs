@@ -5,7 +5,7 @@
 //! |---|---|---|
 //! | `dropscale-release:<prefix>:<number>:<state>:<image>:<size>:<image>:<size>` | base | the version in use and the other one; the highest number counts |
 //! | `dropscale:deploying:<prefix>:<number>:<unix>` | base | clones are being replaced. Earlier versions of dropscale change nothing meanwhile |
-//! | `dropscale:releasing:<prefix>:<number>:<unix>` | base | the same, from a version that keeps no [`super::ReleaseRecord`] |
+//! | `dropscale:releasing:<prefix>:<number>:<unix>` | base | the same, from a version that keeps no [`crate::cluster::ReleaseRecord`] |
 //! | `dropscale:backoff:<prefix>_release:…` | base | steps of the release failed. Unlike the cluster's backoff, it does not delay scaling |
 //! | `dropscale-retired` | base | a release took it out of the load balancer |
 //! | `dropscale-replaces:<droplet>:<unix>` | clone | it takes the place of this droplet |
@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::tag::parse_unix_seconds;
-use super::{ClusterSpec, Droplet, DropletId, Responses};
+use crate::cluster::tags::tag::parse_unix_seconds;
+use crate::cluster::{ClusterSpec, Droplet, DropletId, Responses};
 
 /// The tag of a base droplet that a release has taken out of the load balancer.
 pub(crate) const RETIRED_TAG: &str = "dropscale-retired";
@@ -149,7 +149,7 @@ pub fn parse_releasing(prefix: &str, tag: &str) -> Option<(u32, Timestamp)> {
 }
 
 /// The start of [`replaces_tag`].
-pub(super) const REPLACES: &str = "dropscale-replaces:";
+pub(crate) const REPLACES: &str = "dropscale-replaces:";
 
 /// The tag of a clone that takes the place of this droplet.
 #[must_use]

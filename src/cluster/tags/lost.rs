@@ -3,7 +3,9 @@
 
 use jiff::Timestamp;
 
-use super::{ClusterSpec, Observation, Pause, Release, ReleaseRecord, Role, TemporaryLimits, Version, parse_releasing};
+use crate::cluster::{
+    ClusterSpec, Observation, Pause, Release, ReleaseRecord, Role, TemporaryLimits, Version, parse_releasing,
+};
 
 /// What the base droplet has lost.
 #[derive(Debug, Clone, PartialEq, Default)]

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 use super::tag::{host_label, parse_unix_seconds};
-use super::{Busy, Metric, elapsed};
+use crate::cluster::{Busy, Metric, elapsed};
 
 /// The start of the tag.
 pub(super) const LOG: &str = "dropscale-log:";

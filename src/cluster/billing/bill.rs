@@ -7,7 +7,9 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
 use serde::Serialize;
 
-use super::{ClusterSpec, DropletId, LoadBalancer, LoadBalancerId, Member, Observation, Price, clone_number, elapsed};
+use crate::cluster::{
+    ClusterSpec, DropletId, LoadBalancer, LoadBalancerId, Member, Observation, Price, clone_number, elapsed,
+};
 
 /// The price of each node of a regional load balancer. The API does not tell it.
 const LOAD_BALANCER: Price = Price { hourly: 12.0 / 672.0, monthly: 12.0 };

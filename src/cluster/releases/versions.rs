@@ -1,6 +1,6 @@
 //! Which version a cluster uses, and which of its droplets run what.
 
-use super::{
+use crate::cluster::{
     ClusterSpec, DropletId, Image, Member, Observation, Problem, Release, ReleaseRecord, ReleaseState, Role, Version,
 };
 
@@ -76,7 +76,7 @@ impl Observation {
             let images = [&release.in_use, &release.other].into_iter().filter_map(|version| self.image(version.image));
             let newest = images.filter(|image| self.is_of_base(image)).max_by_key(|image| (image.created_at, image.id));
             let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
-            let running = tags.filter_map(|tag| super::parse_releasing(tag.split(':').nth(2)?, tag));
+            let running = tags.filter_map(|tag| crate::cluster::parse_releasing(tag.split(':').nth(2)?, tag));
             let started_at = running.map(|(_, at)| at).min();
             let (base_image, origin) = (newest.map(|image| image.id), last.map_or(self.at, |record| record.origin));
             Some(ReleaseRecord { origin, base_image, ..ReleaseRecord::implied(release, started_at.unwrap_or(self.at)) })

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::{OwnKind, OwnMetric};
+use crate::cluster::{OwnKind, OwnMetric};
 
 /// A series of a droplet in the API's monitoring endpoints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

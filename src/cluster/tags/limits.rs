@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::elapsed;
 use super::tag::parse_unix_seconds;
+use crate::cluster::elapsed;
 
 /// Limits that end by themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

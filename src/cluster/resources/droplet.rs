@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterSpec, OperationTag, PROTECT_TAG, Price};
+use crate::cluster::{ClusterSpec, OperationTag, PROTECT_TAG, Price};
 
 /// The API's id of a droplet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

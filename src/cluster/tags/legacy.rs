@@ -1,7 +1,7 @@
 //! Tags of version `2f7c62e`. It recognised clones by their names, so its clones have no ownership tag. The tags of its unfinished
 //! operations prove that a clone is ours: only dropscale writes them, and only to clones.
 
-use super::{ClusterSpec, Droplet, Nonce, OperationTag, clone_number, owning_cluster};
+use crate::cluster::{ClusterSpec, Droplet, Nonce, OperationTag, clone_number, owning_cluster};
 
 /// The start of [`leaving_tag`].
 pub(crate) const LEAVING: &str = "dropscale:leaving:";

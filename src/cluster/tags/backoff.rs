@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::tag::parse_unix_seconds;
-use super::{Timing, elapsed, plural};
+use crate::cluster::{Timing, elapsed, plural};
 
 /// The kind of failure of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::Metric;
+use crate::cluster::Metric;
 
 /// How a metric relates to the number of droplets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

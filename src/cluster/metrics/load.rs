@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::{Metric, Scope};
+use crate::cluster::{Metric, Scope};
 
 /// The load of the cluster during one step of the API's metrics.
 #[derive(Debug, Clone, PartialEq)]

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use shell_words::quote;
 
-use super::presence::SEEN;
-use super::record::RECORD;
-use super::{
+use crate::cluster::releases::record::RECORD;
+use crate::cluster::tags::presence::SEEN;
+use crate::cluster::{
     Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool, Presence, SERVING,
     is_reserved_tag, owning_cluster,
 };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{Reading, elapsed};
+use crate::cluster::{Reading, elapsed};
 
 /// One measured value.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::{ClusterSpec, Droplet, DropletId, LoadBalancer};
+use crate::cluster::{ClusterSpec, Droplet, DropletId, LoadBalancer};
 
 /// A cloud firewall. It protects the droplets that it lists, and those with one of its tags.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

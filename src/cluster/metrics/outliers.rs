@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{DropletId, Health, Member, Metric, elapsed, format_duration};
+use crate::cluster::{DropletId, Health, Member, Metric, elapsed, format_duration};
 
 /// With fewer droplets, none of them is usual.
 const MIN_DROPLETS: usize = 5;

@@ -10,11 +10,11 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::elapsed;
 use super::tag::{host_label, parse_unix_seconds};
+use crate::cluster::elapsed;
 
 /// The start of the tag.
-pub(super) const SEEN: &str = "dropscale-seen:";
+pub(crate) const SEEN: &str = "dropscale-seen:";
 
 /// A machine that scales a cluster, or did.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -18,10 +18,10 @@ use serde::Serialize;
 use super::legacy::LEAVING;
 use super::limits::TemporaryLimits;
 use super::presence::SEEN;
-use super::record::RECORD;
-use super::release::{REPLACES, RETIRED_TAG, parse_releasing};
 use super::scalings::LOG;
-use super::{Backoff, DropletId, elapsed};
+use crate::cluster::releases::record::RECORD;
+use crate::cluster::releases::release::{REPLACES, RETIRED_TAG, parse_releasing};
+use crate::cluster::{Backoff, DropletId, elapsed};
 
 /// The most characters that DigitalOcean accepts in a tag.
 pub(crate) const MAX_TAG_LENGTH: usize = 255;
@@ -62,7 +62,7 @@ pub fn ownership_tag(cluster_tag: &str, clone_prefix: &str) -> String {
 const MAX_HOST: usize = 40;
 
 /// Returns the name of a machine without its domain, and with the characters that every tag allows.
-pub(super) fn host_label(name: &str) -> String {
+pub(crate) fn host_label(name: &str) -> String {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-';
     let host: String = name.chars().take_while(|c| *c != '.').filter(|c| is_allowed(*c)).take(MAX_HOST).collect();
     host.to_ascii_lowercase()
@@ -100,7 +100,7 @@ pub fn is_unknown_tag(tag: &str) -> bool {
 }
 
 /// Parses a Unix timestamp in seconds.
-pub(super) fn parse_unix_seconds(text: &str) -> Option<Timestamp> {
+pub(crate) fn parse_unix_seconds(text: &str) -> Option<Timestamp> {
     if text.is_empty() || !text.bytes().all(|b| b.is_ascii_digit()) {
         return None;
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::LabelledSeries;
+use crate::cluster::LabelledSeries;
 
 /// The responses in one step of the API.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::tag::{MAX_TAG_LENGTH, host_label, parse_unix_seconds};
-use super::{Release, ReleaseState, Verdict, Version};
+use crate::cluster::tags::tag::{MAX_TAG_LENGTH, host_label, parse_unix_seconds};
+use crate::cluster::{Release, ReleaseState, Verdict, Version};
 
 /// The start of the tag.
-pub(super) const RECORD: &str = "dropscale-deploy:";
+pub(crate) const RECORD: &str = "dropscale-deploy:";
 
 /// What a person asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::{Droplet, DropletId, DropletStatus};
+use crate::cluster::{Droplet, DropletId, DropletStatus};
 
 /// The most droplets that a load balancer can list by id. More need a tag.
 pub const MAX_MEMBERS_BY_ID: usize = 10;

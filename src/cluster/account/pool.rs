@@ -5,7 +5,7 @@ use std::fmt;
 
 use jiff::Timestamp;
 
-use super::{DropletId, Health, Metric, plural};
+use crate::cluster::{DropletId, Health, Metric, plural};
 
 /// An Autoscale Pool.
 #[derive(Debug, Clone, PartialEq)]

@@ -1,0 +1,8 @@
+//! What is measured: the catalogue of metrics, their time series, and what stands out in them.
+
+pub(super) mod load;
+pub(super) mod metric;
+pub(super) mod outliers;
+pub(super) mod own_metric;
+pub(super) mod responses;
+pub(super) mod series;

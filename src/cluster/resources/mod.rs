@@ -1,0 +1,5 @@
+//! The resources of a cluster, as DigitalOcean describes them.
+
+pub(super) mod droplet;
+pub(super) mod firewall;
+pub(super) mod load_balancer;
