@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{ClusterSpec, DRAIN_FAILED_TAG, Droplet, Member, Observation, OperationTag, Role, elapsed};
+use super::{ClusterSpec, DRAIN_FAILED_TAG, Droplet, Member, Observation, OperationTag, Stage, elapsed};
 
 /// How long a report that a clone is idle counts. Its workers may have been started again since.
 const IDLE_VALID_FOR: Duration = Duration::from_secs(600);
@@ -48,8 +48,7 @@ impl Droplet {
 impl Member {
     /// Returns true while its removal waits for its jobs. No operation has anything to do with it meanwhile.
     pub(crate) fn is_finishing(&self) -> bool {
-        let droplet = &self.droplet;
-        self.role == Role::Clone && droplet.finishing().is_some() && droplet.draining().is_none() && !self.is_pending()
+        self.stage() == Stage::Finishing
     }
 }
 

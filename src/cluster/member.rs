@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{Droplet, DropletId, DropletStatus, Health, LoadBalancer, Metric, OperationTag, Reading, Role, elapsed};
+use super::{Droplet, DropletId, DropletStatus, Health, LoadBalancer, Metric, Reading, Role, Stage, elapsed};
 
 /// How long DigitalOcean may take to create a droplet. Restoring a large snapshot takes up to half an hour.
 const LONGEST_CREATION: Duration = Duration::from_secs(3600);
@@ -56,37 +56,32 @@ impl Member {
     /// Returns true while an operation adds it. Operation tags mean nothing on droplets that are not ours.
     #[must_use]
     pub fn is_pending(&self) -> bool {
-        self.role == Role::Clone && self.droplet.pending().is_some()
+        self.stage().is_pending()
     }
 
     /// Returns true while DigitalOcean creates a clone. Until then nothing can be done with it: it cannot even be deleted.
     #[must_use]
     pub fn is_being_created(&self, now: Timestamp) -> bool {
         let is_new = self.droplet.status == DropletStatus::New;
-        self.is_pending() && is_new && elapsed(self.droplet.created_at, now) < LONGEST_CREATION
+        is_new && self.stage().is_pending() && elapsed(self.droplet.created_at, now) < LONGEST_CREATION
     }
 
     /// Returns true while an operation removes it.
     #[must_use]
     pub fn is_draining(&self) -> bool {
-        self.role == Role::Clone && (self.droplet.draining().is_some() || self.droplet.finishing().is_some())
+        self.stage().is_going()
     }
 
     /// Returns true while an operation adds or removes it. An interrupted operation leaves it like this.
     #[must_use]
     pub fn is_unfinished(&self) -> bool {
-        self.role == Role::Clone && self.droplet.tags.iter().any(|tag| OperationTag::is_unfinished(tag))
-    }
-
-    /// Returns true while `run --rolling` has taken it out of the load balancer. An interrupted one leaves it like this.
-    pub(crate) fn is_rolling(&self) -> bool {
-        self.role != Role::Guest && self.droplet.has_tag(super::ROLLING_TAG)
+        !self.stage().is_settled()
     }
 
     /// Returns true if it is meant to get requests: active, attached, and not being added or removed.
     #[must_use]
     pub fn is_in_rotation(&self) -> bool {
-        self.is_active() && self.attached && !self.is_unfinished()
+        self.stage() == Stage::InService
     }
 
     /// Returns true if it handles requests: in rotation and not failing the health check.

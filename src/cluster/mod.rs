@@ -15,6 +15,7 @@ mod problem;
 mod releases;
 mod resources;
 mod spec;
+mod stage;
 mod tags;
 mod time;
 
@@ -47,6 +48,7 @@ pub use resources::droplet::{Address, Droplet, DropletId, DropletStatus, IDLE_FR
 pub use resources::firewall::Firewall;
 pub use resources::load_balancer::{Health, HealthCheck, LoadBalancer, LoadBalancerId, MAX_MEMBERS_BY_ID, Membership};
 pub use spec::{CloneSpec, ClusterSpec, LogSource, Timing};
+pub(crate) use stage::{Absence, Stage};
 pub use tags::backoff::{Backoff, FailureClass};
 pub use tags::legacy;
 pub use tags::limits::TemporaryLimits;

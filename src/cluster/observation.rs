@@ -8,9 +8,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::{
-    Backoff, ClusterSpec, Cost, Droplet, DropletId, FailureClass, Firewall, Health, Image, LoadBalancer, LoadSample,
-    Lock, LostTags, Marker, MassFailure, Member, Metric, Pause, Presence, Price, Problem, Reading, Release,
-    ReleaseRecord, Role, Series, Size, TemporaryLimits, Timing, Trial, elapsed,
+    Absence, Backoff, ClusterSpec, Cost, Droplet, DropletId, FailureClass, Firewall, Health, Image, LoadBalancer,
+    LoadSample, Lock, LostTags, Marker, MassFailure, Member, Metric, Pause, Presence, Price, Problem, Reading, Release,
+    ReleaseRecord, Role, Series, Size, Stage, TemporaryLimits, Timing, Trial, elapsed,
 };
 
 /// How many droplets DigitalOcean creates for an account at the same time.
@@ -215,9 +215,8 @@ impl Observation {
 
     /// The running clones outside the load balancer that no person has taken out or protected, and that no operation works on.
     pub(crate) fn stray_clones(&self, spec: &ClusterSpec) -> impl Iterator<Item = &Member> {
-        let is_intended = |m: &Member| m.droplet.has_tag(super::DETACHED_TAG) || m.droplet.is_protected(spec);
         let clones = self.members.iter().filter(|m| m.role == Role::Clone && self.load_balancer.is_some());
-        clones.filter(move |m| m.is_active() && !m.attached && !m.is_unfinished() && !m.is_rolling() && !is_intended(m))
+        clones.filter(move |m| m.stage() == Stage::Out(Absence::Stray) && !m.droplet.is_protected(spec))
     }
 
     /// The clones that DigitalOcean is still creating.
@@ -228,8 +227,11 @@ impl Observation {
     /// The clones that an operation is adding or removing, or that an interrupted one left behind. Without those that are still
     /// being created or finishing their jobs: the rest has to wait.
     pub fn unfinished(&self) -> impl Iterator<Item = &Member> {
-        let must_wait = |m: &Member| m.is_being_created(self.at) || m.is_finishing();
-        self.members.iter().filter(move |m| m.is_rolling() || (m.is_unfinished() && !must_wait(m)))
+        self.members.iter().filter(|m| match m.stage() {
+            Stage::Creating | Stage::Abandoned => m.is_rolling() || !m.is_being_created(self.at),
+            Stage::Joining | Stage::Leaving => true,
+            Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing => m.is_rolling(),
+        })
     }
 
     /// Returns how many droplets fail the health check if it is more than half. Then the check itself may be wrong, and

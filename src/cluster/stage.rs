@@ -1,0 +1,193 @@
+//! Where a droplet is in its life. The stage follows from its role, tags and status, so every machine sees the same one.
+//!
+//! Match on it without a wildcard, so that the compiler names every place that a new stage concerns.
+
+use super::{DETACHED_TAG, Droplet, DropletStatus, Member, RETIRED_TAG, ROLLING_TAG, Role};
+
+/// The stage of a droplet. Operation tags take precedence over the status, and only count on clones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stage {
+    /// An operation adds it, and DigitalOcean is still creating it. It cannot even be deleted.
+    Creating,
+    /// An operation adds it, and it has been created.
+    Joining,
+    /// It is on and meant to get work. It may fail the health check.
+    InService,
+    /// It gets no work, although it is not off and is neither added nor removed.
+    Out(Absence),
+    /// It is powered off or archived.
+    Off,
+    /// Its removal waits for its jobs. No operation has anything to do with it meanwhile.
+    Finishing,
+    /// An operation removes it. That includes a finishing clone that was reported idle.
+    Leaving,
+    /// An operation removes it before its addition was complete.
+    Abandoned,
+}
+
+/// The reason why a droplet is [`Stage::Out`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Absence {
+    /// An operation took it out for a while, and has to put it back.
+    Rolling,
+    /// `detach` took a clone out, or a release the base droplet.
+    TakenOut,
+    /// It is not attached, and no tag says why.
+    Stray,
+    /// DigitalOcean is still creating it, but not for an operation.
+    New,
+    /// The API reports a status that dropscale does not know.
+    UnknownStatus,
+}
+
+impl Stage {
+    /// Returns the stage that the operation tags give a clone, if it has any.
+    pub(crate) fn of_operation(clone: &Droplet) -> Option<Self> {
+        match (clone.pending().is_some(), clone.draining().is_some(), clone.finishing().is_some()) {
+            (false, false, false) => None,
+            (true, false, false) if clone.status == DropletStatus::New => Some(Self::Creating),
+            (true, false, false) => Some(Self::Joining),
+            (true, _, _) => Some(Self::Abandoned),
+            (false, false, true) => Some(Self::Finishing),
+            (false, true, _) => Some(Self::Leaving),
+        }
+    }
+
+    /// Returns true if its addition is not complete.
+    pub(crate) fn is_pending(self) -> bool {
+        match self {
+            Self::Creating | Self::Joining | Self::Abandoned => true,
+            Self::InService | Self::Out(_) | Self::Off | Self::Finishing | Self::Leaving => false,
+        }
+    }
+
+    /// Returns true if its removal has begun.
+    pub(crate) fn is_going(self) -> bool {
+        match self {
+            Self::Finishing | Self::Leaving | Self::Abandoned => true,
+            Self::Creating | Self::Joining | Self::InService | Self::Out(_) | Self::Off => false,
+        }
+    }
+
+    /// Returns true if it is neither being added nor removed.
+    pub(crate) fn is_settled(self) -> bool {
+        !self.is_pending() && !self.is_going()
+    }
+}
+
+impl Member {
+    pub(crate) fn stage(&self) -> Stage {
+        let droplet = &self.droplet;
+        let operation = if self.role == Role::Clone { Stage::of_operation(droplet) } else { None };
+        let taken_out = if self.role == Role::Base { RETIRED_TAG } else { DETACHED_TAG };
+        operation.unwrap_or_else(|| match droplet.status {
+            DropletStatus::Off | DropletStatus::Archive => Stage::Off,
+            DropletStatus::New => Stage::Out(Absence::New),
+            DropletStatus::Unknown => Stage::Out(Absence::UnknownStatus),
+            DropletStatus::Active if self.attached => Stage::InService,
+            DropletStatus::Active if self.is_rolling() => Stage::Out(Absence::Rolling),
+            DropletStatus::Active if droplet.has_tag(taken_out) => Stage::Out(Absence::TakenOut),
+            DropletStatus::Active => Stage::Out(Absence::Stray),
+        })
+    }
+
+    /// Returns true if an operation has to put it back. This is no stage: the droplet has the tag before it leaves, while it is off,
+    /// and until it has passed the health check again.
+    pub(crate) fn is_rolling(&self) -> bool {
+        self.role != Role::Guest && self.droplet.has_tag(ROLLING_TAG)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use jiff::Timestamp;
+
+    use super::*;
+    use crate::cluster::{Observation, OperationTag, elapsed};
+
+    /// The predicates of release `4f3f7fc`.
+    struct Released<'a>(&'a Member);
+
+    impl Released<'_> {
+        fn is_pending(&self) -> bool {
+            self.0.role == Role::Clone && self.0.droplet.pending().is_some()
+        }
+
+        fn is_being_created(&self, now: Timestamp) -> bool {
+            let is_new = self.0.droplet.status == DropletStatus::New;
+            self.is_pending() && is_new && elapsed(self.0.droplet.created_at, now) < Duration::from_secs(3600)
+        }
+
+        fn is_draining(&self) -> bool {
+            self.0.role == Role::Clone && (self.0.droplet.draining().is_some() || self.0.droplet.finishing().is_some())
+        }
+
+        fn is_unfinished(&self) -> bool {
+            self.0.role == Role::Clone && self.0.droplet.tags.iter().any(|tag| OperationTag::is_unfinished(tag))
+        }
+
+        fn is_rolling(&self) -> bool {
+            self.0.role != Role::Guest && self.0.droplet.has_tag(ROLLING_TAG)
+        }
+
+        fn is_in_rotation(&self) -> bool {
+            self.0.is_active() && self.0.attached && !self.is_unfinished()
+        }
+
+        fn is_finishing(&self) -> bool {
+            let droplet = &self.0.droplet;
+            let is_clone = self.0.role == Role::Clone;
+            is_clone && droplet.finishing().is_some() && droplet.draining().is_none() && !self.is_pending()
+        }
+
+        fn is_stray_clone(&self) -> bool {
+            let is_out = self.0.is_active() && !self.0.attached && !self.is_unfinished() && !self.is_rolling();
+            self.0.role == Role::Clone && is_out && !self.0.droplet.has_tag(DETACHED_TAG)
+        }
+
+        fn needs_recovery(&self, now: Timestamp) -> bool {
+            self.is_rolling() || (self.is_unfinished() && !(self.is_being_created(now) || self.is_finishing()))
+        }
+    }
+
+    fn every_member() -> Vec<Member> {
+        use DropletStatus::{Active, Archive, New, Off, Unknown};
+        let operations = ["pending", "adding", "draining", "finishing"].map(|kind| format!("dropscale:{kind}:5:0a"));
+        let others = [ROLLING_TAG, DETACHED_TAG, RETIRED_TAG, "dropscale:pending:soon"].map(str::to_owned);
+        let tags = [operations, others].concat();
+        let mut members = Vec::new();
+        for chosen in 0..1 << tags.len() {
+            let tags = tags.iter().enumerate().filter(|(bit, _)| chosen >> bit & 1 == 1);
+            let tags: Vec<String> = tags.map(|(_, tag)| tag.clone()).collect();
+            for status in [New, Active, Off, Archive, Unknown] {
+                let droplet = Droplet { status, tags: tags.clone(), ..Droplet::example(1, "web001") };
+                for role in [Role::Base, Role::Clone, Role::Guest] {
+                    members.extend([false, true].map(|attached| Member::new(droplet.clone(), role, attached)));
+                }
+            }
+        }
+        members
+    }
+
+    #[test]
+    fn the_stage_agrees_with_the_released_predicates() {
+        for member in every_member() {
+            let (old, stage) = (Released(&member), member.stage());
+            assert_eq!(member.is_pending(), old.is_pending(), "{member:?}");
+            assert_eq!(member.is_draining(), old.is_draining(), "{member:?}");
+            assert_eq!(member.is_unfinished(), old.is_unfinished(), "{member:?}");
+            assert_eq!(member.is_in_rotation(), old.is_in_rotation(), "{member:?}");
+            assert_eq!(stage == Stage::Finishing, old.is_finishing(), "{member:?}");
+            assert_eq!(stage == Stage::Off, member.is_off() && !old.is_unfinished(), "{member:?}");
+            let is_stray_clone = member.role == Role::Clone && stage == Stage::Out(Absence::Stray);
+            assert_eq!(is_stray_clone, old.is_stray_clone(), "{member:?}");
+            for now in [3599, 3600].map(|second| Timestamp::from_second(second).unwrap()) {
+                assert_eq!(member.is_being_created(now), old.is_being_created(now), "{member:?}");
+                let observation = Observation { members: vec![member.clone()], ..Observation::empty(now) };
+                assert_eq!(observation.unfinished().count() == 1, old.needs_recovery(now), "{member:?}");
+            }
+        }
+    }
+}
