@@ -24,7 +24,7 @@ pub const USABLE_FOR: Duration = Duration::from_secs(Lock::LEASE.as_secs() / 2);
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(15);
 
 /// The lock that an operation holds.
-pub(super) struct Lease<C> {
+pub(crate) struct Lease<C> {
     cloud: Arc<C>,
     spec: Arc<ClusterSpec>,
     /// The base droplet, which has the lock as a tag.

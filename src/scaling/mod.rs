@@ -13,7 +13,6 @@ mod creation;
 mod housekeeping;
 mod jobs;
 mod lease;
-mod leave;
 mod minimum;
 mod operation;
 mod operations;
@@ -32,8 +31,8 @@ mod work;
 pub use adopt::{AdoptError, adopt, check_adoptable, operation_tags};
 pub use housekeeping::{delete_tags, expired_tags, has_recent_unused_tags, unused_tags};
 pub(crate) use jobs::{DrainAnswer, ask_if_idle};
+pub(crate) use lease::Lease;
 pub use lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
-pub(crate) use leave::{Departure, LeaveError};
 pub use operation::{Operation, OperationKind};
 pub use operations::{
     Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests, unfinished_clones,
@@ -41,6 +40,7 @@ pub use operations::{
 pub(crate) use order::{Intent, Order};
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
+pub(crate) use result::Stop;
 pub use run::Reporter;
 pub use scaler::{Nonces, Scaler};
 

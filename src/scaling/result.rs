@@ -11,7 +11,7 @@ pub(super) const HOW_TO_FINISH: &str =
 
 /// The reason why the work on a clone, or a whole operation, ended early.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Stop {
+pub(crate) enum Stop {
     /// On purpose. Nothing of it remains.
     Refused(Refusal),
     /// Something failed.

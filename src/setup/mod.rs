@@ -1,5 +1,5 @@
 //! Turns an account into a cluster that dropscale can scale. `inventory` reads the account, `proposal` derives a cluster from it,
-//! and `steps` says what is missing. `builder` creates that, with `snapshot` for the longest step.
+//! and `steps` says what is missing. `builder` creates that, with `snapshot` for the longest step. `undo` removes the cluster's tags.
 //!
 //! Nothing is remembered between runs. An interrupted run can be repeated because each one starts from what exists.
 
@@ -9,6 +9,7 @@ mod names;
 mod proposal;
 mod snapshot;
 mod steps;
+mod undo;
 
 pub use builder::{Builder, Cluster, SetupError};
 pub use inventory::{Configured, Inventory};
@@ -17,6 +18,7 @@ pub use proposal::{Candidate, Proposal, ProposalError, Wanted, Wishes, propose};
 pub use snapshot::SNAPSHOT_TIME;
 pub(crate) use steps::SNAPSHOT_MONTHLY_PER_GB;
 pub use steps::SetupStep;
+pub(crate) use undo::{TagRemoval, UndoError};
 
 #[cfg(test)]
 mod tests;

@@ -14,15 +14,14 @@ use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::options::OutputFormat;
 use crate::program::session::{Session, random_nonces};
-use crate::scaling::{Departure, LeaveError};
-use crate::setup::SNAPSHOT_MONTHLY_PER_GB;
+use crate::setup::{SNAPSHOT_MONTHLY_PER_GB, TagRemoval, UndoError};
 
-impl From<LeaveError> for Failure {
-    fn from(error: LeaveError) -> Self {
+impl From<UndoError> for Failure {
+    fn from(error: UndoError) -> Self {
         match error {
-            LeaveError::Refused(refusal) => refusal.into(),
-            LeaveError::Cloud(error) => error.into(),
-            LeaveError::Failed(_) => Self::new(Exit::Failed, error.to_string()),
+            UndoError::Refused(refusal) => refusal.into(),
+            UndoError::Cloud(error) => error.into(),
+            UndoError::Failed(_) => Self::new(Exit::Failed, error.to_string()),
             _ => Self::new(Exit::Refused, error.to_string()),
         }
     }
@@ -33,12 +32,12 @@ pub async fn undo(args: &InitArgs, session: &Session, console: Console) -> Resul
     let spec = session.spec();
     let has_twin =
         session.config.clusters.iter().filter(|other| other.spec.clone_prefix == spec.clone_prefix).count() > 1;
-    let departure = Departure::plan(&session.client, spec, args.keep_clones, has_twin).await?;
-    let (removed, observation) = (&departure.removed, &departure.observation);
+    let removal = TagRemoval::plan(&session.client, spec, args.keep_clones, has_twin).await?;
+    let (removed, observation) = (&removal.removed, &removal.observation);
     let version = observation.version_in_use(spec).ok();
     if console.format == OutputFormat::Text {
         let mut lines: Vec<String> = removed.iter().map(|tag| format!("Remove {tag}")).collect();
-        lines.extend(departure.kept.iter().map(|(tag, why)| format!("Keep {tag}: {why}")));
+        lines.extend(removal.kept.iter().map(|(tag, why)| format!("Keep {tag}: {why}")));
         lines.extend(version.as_ref().map(|it| {
             format!("The version in use is {} (image {}, {}).", observation.image_name(it.image), it.image, it.size)
         }));
@@ -50,7 +49,7 @@ pub async fn undo(args: &InitArgs, session: &Session, console: Console) -> Resul
             return Ok(Exit::Done);
         }
         confirm(args.yes, &format!("Remove {}?", plural(removed.len(), "tag")), console)?;
-        departure.carry_out(&Arc::new(session.cloud.strict()), spec, &random_nonces()).await?;
+        removal.carry_out(&Arc::new(session.cloud.strict()), spec, &random_nonces()).await?;
     }
     let mut message = if removed.is_empty() {
         "There is no tag to remove".to_owned()
@@ -62,7 +61,7 @@ pub async fn undo(args: &InitArgs, session: &Session, console: Console) -> Resul
     }
     let document = || {
         let kept: Vec<_> =
-            departure.kept.iter().map(|(tag, why)| json!({ "tag": tag, "reason": why.to_string() })).collect();
+            removal.kept.iter().map(|(tag, why)| json!({ "tag": tag, "reason": why.to_string() })).collect();
         let balancer = observation.load_balancer.as_ref().and_then(|balancer| Some(balancer.price()?.monthly));
         let monthly = json!({ "droplets": observation.cost().monthly, "load_balancer": balancer });
         json!({ "success": true, "msg": message, "removed": removed, "kept": kept, "version": version, "monthly": monthly })

@@ -5,9 +5,6 @@ use std::sync::Arc;
 
 use futures::future;
 
-use super::Nonces;
-use super::lease::Lease;
-use super::result::Stop;
 use crate::cloud::{Cloud, CloudError, CloudErrorKind, ConsistentCloud, TagSummary};
 use crate::cluster::{
     Backoff, ClusterSpec, Firewall, LoadBalancer, Observation, Presence, ReleaseRecord, Role, SERVING, ScalingRecord,
@@ -15,10 +12,11 @@ use crate::cluster::{
 };
 use crate::observe::{MetricSelection, Observer};
 use crate::policy::Refusal;
+use crate::scaling::{Lease, Nonces, Stop};
 
 /// Why the tags are not removed, or not all of them.
 #[derive(Debug, thiserror::Error)]
-pub enum LeaveError {
+pub enum UndoError {
     #[error(transparent)]
     Refused(#[from] Refusal),
     #[error("an operation is unfinished. Finish it first with `dropscale doctor --fix`")]
@@ -52,9 +50,9 @@ pub enum KeptBecause {
     Shared,
 }
 
-/// What leaving a cluster removes and keeps.
+/// The tags that `init --undo` removes and keeps.
 #[derive(Debug)]
-pub struct Departure {
+pub struct TagRemoval {
     pub observation: Observation,
     /// In the order of their removal.
     pub removed: Vec<String>,
@@ -68,14 +66,14 @@ struct TagUsers {
     is_prefix_shared: bool,
 }
 
-impl Departure {
+impl TagRemoval {
     /// Reads the cluster and lists its tags. `has_twin` says that another configured cluster has the same prefix.
     pub async fn plan<C: Cloud>(
         cloud: &Arc<C>,
         spec: &Arc<ClusterSpec>,
         keeps_clones: bool,
         has_twin: bool,
-    ) -> Result<Self, LeaveError> {
+    ) -> Result<Self, UndoError> {
         let observation = observer(cloud, spec).read().await?;
         if let Some(lock) = observation.lock() {
             return Err(Refusal::in_flight(lock, observation.at).into());
@@ -114,7 +112,7 @@ impl Departure {
         cloud: &Arc<ConsistentCloud<C>>,
         spec: &Arc<ClusterSpec>,
         nonces: &Nonces,
-    ) -> Result<(), LeaveError> {
+    ) -> Result<(), UndoError> {
         // Without a base droplet, no operation can start.
         let lease = self.observation.base.map(|base| Lease::new(Arc::clone(cloud), Arc::clone(spec), base, nonces()));
         let result = self.remove(cloud, spec, lease.as_ref()).await;
@@ -129,7 +127,7 @@ impl Departure {
         cloud: &Arc<ConsistentCloud<C>>,
         spec: &Arc<ClusterSpec>,
         lease: Option<&Lease<ConsistentCloud<C>>>,
-    ) -> Result<(), LeaveError> {
+    ) -> Result<(), UndoError> {
         if let Some(lease) = lease {
             lease.acquire().await?;
         }
@@ -139,7 +137,7 @@ impl Departure {
             (seen.members.iter().map(|it| it.droplet.id).collect::<BTreeSet<_>>(), seen.release.clone())
         };
         if state(&current) != state(&self.observation) {
-            return Err(LeaveError::Changed);
+            return Err(UndoError::Changed);
         }
         for tag in &self.removed {
             if let Some(lease) = lease {
@@ -147,14 +145,14 @@ impl Departure {
                 lease.check().await?;
             }
             cloud.delete_tag(tag).await.map_err(|error| {
-                if error.is_unauthorized() { error.into() } else { LeaveError::Failed(error.to_string()) }
+                if error.is_unauthorized() { error.into() } else { UndoError::Failed(error.to_string()) }
             })?;
         }
         Ok(())
     }
 }
 
-impl From<Stop> for LeaveError {
+impl From<Stop> for UndoError {
     fn from(stop: Stop) -> Self {
         match stop {
             Stop::Refused(refusal) => Self::Refused(refusal),
@@ -167,17 +165,17 @@ fn observer<C: Cloud>(cloud: &Arc<C>, spec: &Arc<ClusterSpec>) -> Observer<C> {
     Observer::new(Arc::clone(cloud), Arc::clone(spec), MetricSelection::default())
 }
 
-fn check(observation: &Observation, keeps_clones: bool) -> Result<(), LeaveError> {
+fn check(observation: &Observation, keeps_clones: bool) -> Result<(), UndoError> {
     observation.require_known_tags().map_err(Refusal::from)?;
     let clones = observation.members.iter().filter(|member| member.role == Role::Clone).count();
     if let Some(scaler) = observation.scaled_by() {
-        Err(LeaveError::Scaled(scaler.host.clone()))
+        Err(UndoError::Scaled(scaler.host.clone()))
     } else if observation.releasing.is_some() {
-        Err(LeaveError::Releasing)
+        Err(UndoError::Releasing)
     } else if observation.members.iter().any(|member| member.is_unfinished() || member.is_rolling()) {
-        Err(LeaveError::Unfinished)
+        Err(UndoError::Unfinished)
     } else if clones > 0 && !keeps_clones {
-        Err(LeaveError::Clones(clones))
+        Err(UndoError::Clones(clones))
     } else {
         Ok(())
     }
