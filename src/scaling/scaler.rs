@@ -41,7 +41,7 @@ impl<C: Cloud> Scaler<C> {
 
     /// Runs an operation until it ends.
     pub async fn run(&self, observer: Observer<C>, operation: Operation, report: Reporter) -> OperationState {
-        self.run_order(observer, operation.into(), report).await
+        Box::pin(self.run_order(observer, operation.into(), report)).await
     }
 
     pub(crate) async fn run_order(&self, observer: Observer<C>, order: Order, report: Reporter) -> OperationState {
