@@ -1,8 +1,19 @@
-//! Sets `DROPSCALE_VERSION`, the text of `--version`: `0.2.0 (abc1234)`.
+//! Sets `DROPSCALE_VERSION`, the text of `--version`: `0.2.0 (abc1234)`. For tests, it also looks for the servers that they start.
 
 use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+/// What some tests need. They are ignored without the `cfg`, which is set if all of its programs are installed.
+const SERVERS: [(&str, &[&str]); 4] = [
+    ("has_sshd", &["sshd", "/usr/bin/ssh"]),
+    ("has_haproxy", &["haproxy"]),
+    ("has_queue", &["redis-server", "redis-cli", "prometheus"]),
+    ("has_awks", &["/usr/bin/gawk", "/usr/bin/mawk", "/usr/bin/busybox", "/usr/bin/free"]),
+];
+
+/// Makes a missing server an error.
+const REQUIRE_SERVERS: &str = "DROPSCALE_TEST_SERVERS";
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
@@ -11,6 +22,45 @@ fn main() {
     let detail = if optimised { read_commit() } else { Some("debug build".to_owned()) };
     let suffix = detail.map(|detail| format!(" ({detail})")).unwrap_or_default();
     println!("cargo::rustc-env=DROPSCALE_VERSION={}{suffix}", env!("CARGO_PKG_VERSION"));
+    // Only builds with dev-dependencies have this feature.
+    if env::var_os("CARGO_FEATURE_FIXTURES").is_some() {
+        find_servers();
+    }
+}
+
+fn find_servers() {
+    let mut missing = Vec::new();
+    for (cfg, programs) in SERVERS {
+        println!("cargo::rustc-check-cfg=cfg({cfg})");
+        let before = missing.len();
+        missing.extend(programs.iter().copied().filter(|program| !find_program(program)));
+        if missing.len() == before {
+            println!("cargo::rustc-cfg={cfg}");
+        }
+    }
+    if missing.is_empty() {
+        return;
+    }
+    // Look again after a package was installed. `PATH` is not watched: an editor and a shell would rebuild the crate in turns.
+    for folder in ["/usr/bin", "/usr/sbin"].into_iter().filter(|folder| Path::new(folder).exists()) {
+        println!("cargo::rerun-if-changed={folder}");
+    }
+    println!("cargo::rerun-if-env-changed={REQUIRE_SERVERS}");
+    if env::var_os(REQUIRE_SERVERS).is_some() {
+        println!("cargo::error={REQUIRE_SERVERS} is set, but these programs are missing: {}", missing.join(", "));
+    }
+}
+
+/// Passes the path of a program to the tests, and watches it. Returns false if it is missing.
+fn find_program(name: &str) -> bool {
+    // Often only root has the `sbin` beside each `bin` in its path.
+    let folders = env::var_os("PATH").unwrap_or_default();
+    let folders = env::split_paths(&folders).flat_map(|folder| [folder.with_file_name("sbin"), folder]);
+    // The droplets behind `sshd` are this machine, and need its `/proc`.
+    let is_usable = name != "sshd" || cfg!(target_os = "linux");
+    let path = folders.map(|folder| folder.join(name)).find(|path| is_usable && path.is_absolute() && path.is_file());
+    println!("cargo::rustc-env=DROPSCALE_PATH_{name}={}", path.as_deref().unwrap_or(Path::new(name)).display());
+    path.inspect(|path| println!("cargo::rerun-if-changed={}", path.display())).is_some()
 }
 
 /// Returns the short hash of `HEAD`, and asks cargo to run this script again when it changes.

@@ -6,8 +6,7 @@ if [ -f /etc/debian_version ]; then
   if [ ! -x /usr/sbin/sshd ] || [ ! -x /usr/sbin/haproxy ] || ! hash gawk mawk busybox free redis-server prometheus 2> /dev/null; then
     .ci/apt-install openssh-server haproxy gawk mawk busybox procps redis-server prometheus
   fi
-  [ "$(id -u)" != 0 ] || mkdir -p /run/sshd
-  export DROPSCALE_TEST_SSHD=1 DROPSCALE_TEST_HAPROXY=1 DROPSCALE_TEST_QUEUE=1
+  export DROPSCALE_TEST_SERVERS=1
 fi
 
 # Many tests wait more than they work.

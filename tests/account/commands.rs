@@ -126,8 +126,9 @@ fn a_group_has_a_status_a_cost_and_a_backtest() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_group_has_shells_logs_and_live_values() {
-    let Some(fleet) = Fleet::start(1) else { return };
+    let fleet = Fleet::start(1);
     let settings = std::fs::read_to_string(fleet.path("config.toml")).unwrap();
     fleet.write("config.toml", settings.lines().next().unwrap());
     fleet.write("web001/app.log", "hello\n");

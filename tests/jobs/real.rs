@@ -1,5 +1,4 @@
-//! A real queue: Redis, Prometheus, and one worker process for each simulated droplet. The test is skipped without these programs, unless
-//! `DROPSCALE_TEST_QUEUE` is set.
+//! A real queue: Redis, Prometheus, and one worker process for each simulated droplet.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -170,21 +169,9 @@ impl Site {
     }
 }
 
-fn has_servers() -> bool {
-    let has_all =
-        ["redis-server", "prometheus"].iter().all(|name| Command::new(name).arg("--version").output().is_ok());
-    if !has_all {
-        assert!(std::env::var_os("DROPSCALE_TEST_QUEUE").is_none(), "redis-server or prometheus is missing");
-        eprintln!("skipped without redis-server and prometheus");
-    }
-    has_all
-}
-
 #[test]
+#[cfg_attr(not(has_queue), ignore = "needs redis-server and prometheus")]
 fn the_query_of_the_manual_is_unknown_while_one_exporter_is_down() {
-    if !has_servers() {
-        return;
-    }
     let mut site = Site::new();
     let path = |name| site.home.path().join(name);
     // The second exporter fails as soon as its way to Redis is gone.
@@ -210,10 +197,8 @@ fn the_query_of_the_manual_is_unknown_while_one_exporter_is_down() {
 }
 
 #[test]
+#[cfg_attr(not(has_queue), ignore = "needs redis-server and prometheus")]
 fn every_job_of_a_burst_finishes_once_although_dropscale_is_killed_and_prometheus_stops() {
-    if !has_servers() {
-        return;
-    }
     let mut site = Site::new();
     let jobs: Vec<String> = (0..JOBS).map(|job| job.to_string()).collect();
     site.redis(&format!("rpush waiting {}", jobs.join(" ")));

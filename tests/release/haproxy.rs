@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use dropscale::simulator::{SharedWorld, Traffic, World};
 
-const HAPROXY: &str = "/usr/sbin/haproxy";
+const HAPROXY: &str = env!("DROPSCALE_PATH_haproxy");
 const SERVERS: usize = 6;
 const MOST_REQUESTS: usize = 20_000;
 
@@ -48,14 +48,9 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Returns `None` on a machine without `haproxy`, unless `DROPSCALE_TEST_HAPROXY` requires it. A server cuts its requests while its
-    /// droplet is off, or has a file `down` in its subfolder. With the snapshot `faulty`, every fifth response is an error.
-    pub fn start(world: &SharedWorld, folder: &Path) -> Option<Self> {
-        if !Path::new(HAPROXY).exists() {
-            assert!(std::env::var_os("DROPSCALE_TEST_HAPROXY").is_none(), "{HAPROXY} is missing");
-            eprintln!("skipped: this test needs haproxy");
-            return None;
-        }
+    /// A server cuts its requests while its droplet is off, or has a file `down` in its subfolder. With the snapshot `faulty`, every
+    /// fifth response is an error.
+    pub fn start(world: &SharedWorld, folder: &Path) -> Self {
         let shared =
             Arc::new(Shared { folder: folder.to_owned(), backends: Mutex::default(), is_over: AtomicBool::new(false) });
         let servers: Vec<SocketAddr> = (0..SERVERS).map(|position| shared.serve(position)).collect();
@@ -88,7 +83,7 @@ impl Proxy {
                     .collect()
             })
         }));
-        Some(proxy)
+        proxy
     }
 
     /// Stops the clients, and returns how many requests they made, and how many of them failed.

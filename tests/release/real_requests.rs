@@ -9,21 +9,21 @@ use crate::ssh::fleet::Fleet;
 
 const RESTART: &str = "touch ~/down; sleep 0.3; rm ~/down; echo restarted";
 
-fn start(clones: u32) -> Option<(Fleet, Proxy)> {
+fn start(clones: u32) -> (Fleet, Proxy) {
     let mut account = scenario(clones, 0.4);
     // All traffic that the API knows is real.
     account.workload.base = 0.0;
-    let fleet = Fleet::of(&account)?;
+    let fleet = Fleet::of(&account);
     let config = std::fs::read_to_string(fleet.path("config.toml")).unwrap();
     fleet.write(
         "config.toml",
-        &format!("{}{}", config.split("timing =").next()?, TIMING.replace("drain = 0", "drain = 3")),
+        &format!("{}{}", config.split("timing =").next().unwrap(), TIMING.replace("drain = 0", "drain = 3")),
     );
     for name in ["good", "faulty"] {
         fleet.api.world.with(|world| world.add_built_image(name, Flaw::None));
     }
-    let proxy = Proxy::start(&fleet.api.world, &fleet.path(""))?;
-    Some((fleet, proxy))
+    let proxy = Proxy::start(&fleet.api.world, &fleet.path(""));
+    (fleet, proxy)
 }
 
 #[track_caller]
@@ -34,8 +34,9 @@ fn run(fleet: &Fleet, arguments: &[&str], expected: i32, text: &str) {
 }
 
 #[test]
+#[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
 fn a_rolling_restart_scaling_down_and_a_good_release_lose_no_request() {
-    let Some((fleet, proxy)) = start(2) else { return };
+    let (fleet, proxy) = start(2);
     run(&fleet, &["run", "--rolling", "--batch", "2", "--", RESTART], 0, "base, web001, web002: restarted");
     run(&fleet, &["down", "--yes"], 0, "web002 was removed");
     run(&fleet, &["deploy", "good", "--yes"], 0, "good runs on all clones");
@@ -45,23 +46,26 @@ fn a_rolling_restart_scaling_down_and_a_good_release_lose_no_request() {
 }
 
 #[test]
+#[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
 fn a_plain_restart_loses_requests() {
-    let Some((fleet, proxy)) = start(1) else { return };
+    let (fleet, proxy) = start(1);
     run(&fleet, &["run", "--", RESTART], 0, "restarted");
     assert!(proxy.count().1 > 0);
 }
 
 #[test]
+#[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
 fn a_version_with_a_fifth_of_errors_is_taken_back() {
-    let Some((fleet, proxy)) = start(3) else { return };
+    let (fleet, proxy) = start(3);
     run(&fleet, &["deploy", "faulty", "--yes"], 1, "of all responses are server errors");
     assert_eq!(fleet.api.members(), ["base", "web001", "web002", "web003"]);
     assert!(proxy.count().1 > 0);
 }
 
 #[test]
+#[cfg_attr(not(all(has_sshd, has_haproxy)), ignore = "needs Linux, sshd and haproxy")]
 fn a_rolling_command_keeps_the_minimum_and_stops_at_the_first_failure() {
-    let Some((fleet, proxy)) = start(2) else { return };
+    let (fleet, proxy) = start(2);
     run(&fleet, &["run", "--rolling", "--batch", "3", "--", "true"], 3, "Add a droplet with `dropscale up");
     assert!(fleet.api.is_unchanged());
     run(&fleet, &["run", "--rolling", "--", "touch ~/down; false"], 1, "base, web001: not run");

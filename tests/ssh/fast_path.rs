@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 use super::fleet::Fleet;
 
 /// Two droplets that accept nothing but the probe, in a cluster with the fast path.
-fn restricted() -> Option<Fleet> {
-    let fleet = Fleet::start(1)?;
+fn restricted() -> Fleet {
+    let fleet = Fleet::start(1);
     let manual = include_str!("../../docs/fast-path.md");
     let options = manual.lines().find_map(|line| line.strip_suffix("ssh-ed25519 AAAA…")).unwrap();
     let options =
@@ -17,12 +17,13 @@ fn restricted() -> Option<Fleet> {
     }
     let config = fs::read_to_string(fleet.path("config.toml")).unwrap();
     fleet.write("config.toml", &format!("{config}\nfast_path = true\ntarget.cpu = 60\nmin = 2"));
-    Some(fleet)
+    fleet
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn the_key_delivers_samples_and_runs_nothing_else() {
-    let Some(fleet) = restricted() else { return };
+    let fleet = restricted();
     let (code, out, err) = fleet.run(&["top", "-o", "json"]);
     assert!(code == 0 && out.matches("\"error\": null").count() == 2, "{out}{err}");
     assert_ne!(fleet.run(&["run", "--", "touch ~/ran"]).0, 0);
@@ -30,8 +31,9 @@ fn the_key_delivers_samples_and_runs_nothing_else() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn the_service_says_when_its_key_is_refused() {
-    let Some(fleet) = restricted() else { return };
+    let fleet = restricted();
     fleet.refuse_key("base");
     fleet.refuse_key("web001");
     fleet.spawn(&["auto", "--watch", "--every", "1s"]).expect("the fast path cannot read enough droplets over SSH");
@@ -40,7 +42,7 @@ fn the_service_says_when_its_key_is_refused() {
 #[test]
 #[ignore = "keeps all processors busy for 40 seconds"]
 fn full_processors_double_the_cluster() {
-    let Some(fleet) = restricted() else { return };
+    let fleet = restricted();
     let spin =
         || Command::new("sh").args(["-c", "while kill -0 $PPID; do :; done"]).stderr(Stdio::null()).spawn().unwrap();
     let spinners: Vec<_> = (0..std::thread::available_parallelism().unwrap().get()).map(|_| spin()).collect();

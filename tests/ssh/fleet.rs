@@ -19,7 +19,7 @@ use crate::commands::program;
 use crate::simulated_api::{Api, scenario};
 use crate::tui::terminal::pty::Pty;
 
-const SSHD: &str = "/usr/sbin/sshd";
+const SSHD: &str = env!("DROPSCALE_PATH_sshd");
 
 /// The server of droplets that are created later.
 pub const LATER: &str = "later";
@@ -47,20 +47,17 @@ pub struct Fleet {
 }
 
 impl Fleet {
-    /// Returns `None` on a machine without `sshd`, unless `DROPSCALE_TEST_SSHD` requires it.
-    pub fn start(clones: u32) -> Option<Self> {
+    pub fn start(clones: u32) -> Self {
         let mut scenario = scenario(clones, 0.25);
         scenario.load_balancer.tag = Some("web".to_owned());
         Self::of(&scenario)
     }
 
-    pub fn of(scenario: &dropscale::simulator::Scenario) -> Option<Self> {
+    pub fn of(scenario: &dropscale::simulator::Scenario) -> Self {
+        assert!(Path::new(SSHD).exists(), "sshd is missing");
         // As root, `sshd` needs the folder that its service creates.
-        let can_run = !rustix::process::geteuid().is_root() || Path::new("/run/sshd").exists();
-        if !(cfg!(target_os = "linux") && Path::new(SSHD).exists() && can_run) {
-            assert!(std::env::var_os("DROPSCALE_TEST_SSHD").is_none(), "{SSHD} cannot be used");
-            eprintln!("skipped: this test needs Linux and openssh-server");
-            return None;
+        if rustix::process::geteuid().is_root() {
+            fs::create_dir_all("/run/sshd").unwrap();
         }
         // The paths of sockets must be short.
         let folder = tempfile::tempdir_in("/tmp").unwrap();
@@ -88,7 +85,7 @@ impl Fleet {
         let config =
             format!("ssh_user = '{user}'\n[clusters.web]\nmax = 30\nlogs.files = ['~/*.log']\ntiming = {{ {timing} }}");
         fleet.write("config.toml", &config);
-        Some(fleet)
+        fleet
     }
 
     /// Starts the server of a droplet, which has its own home folder. Returns its port.

@@ -15,8 +15,9 @@ fn append(fleet: &Fleet, name: &str, text: &str) {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn files_in_different_time_zones_are_merged_by_utc() {
-    let Some(fleet) = Fleet::start(1) else { return };
+    let fleet = Fleet::start(1);
     let line = |seconds, hours, text| {
         let at = Timestamp::now() - SignedDuration::from_secs(seconds);
         format!("{} {text}\n", at.display_with_offset(Offset::constant(hours)))
@@ -44,8 +45,9 @@ fn files_in_different_time_zones_are_merged_by_utc() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_journal_that_the_user_may_not_read_is_reported() {
-    let Some(fleet) = Fleet::start(1) else { return };
+    let fleet = Fleet::start(1);
     let at = Timestamp::now().as_microsecond().to_string();
     let entry = json!({ "__REALTIME_TIMESTAMP": at, "MESSAGE": "started", "SYSLOG_IDENTIFIER": "shop" });
     fleet.write_program("base/journalctl", &format!("case $* in *--system*|*--unit=shop*) echo '{entry}';; esac"));
@@ -56,8 +58,9 @@ fn a_journal_that_the_user_may_not_read_is_reported() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn twenty_droplets_are_followed_while_some_hang_refuse_flood_disappear_and_join() {
-    let Some(fleet) = Fleet::start(19) else { return };
+    let fleet = Fleet::start(19);
     fleet.hang("web001");
     fleet.refuse_key("web002");
     for name in fleet.api.droplets() {
@@ -93,8 +96,9 @@ fn twenty_droplets_are_followed_while_some_hang_refuse_flood_disappear_and_join(
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn nothing_keeps_running_on_a_droplet_after_the_program_is_killed() {
-    let Some(fleet) = Fleet::start(0) else { return };
+    let fleet = Fleet::start(0);
     assert!(std::process::Command::new("mkfifo").arg(fleet.path("base/pipe")).status().unwrap().success());
     let mut logs = fleet.spawn(&["logs", "-f", "--command", "echo started; exec >~/pipe; sleep 20; echo survived"]);
     logs.expect("started");
@@ -104,8 +108,9 @@ fn nothing_keeps_running_on_a_droplet_after_the_program_is_killed() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn the_interface_shows_the_configured_logs() {
-    let Some(fleet) = Fleet::start(2) else { return };
+    let fleet = Fleet::start(2);
     fleet.refuse_key("web002");
     append(&fleet, "base", "hello");
     let mut pty = fleet.in_terminal(&[]);
@@ -121,8 +126,9 @@ fn the_interface_shows_the_configured_logs() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_program_may_log_in_another_zone_than_its_droplet() {
-    let Some(fleet) = Fleet::start(0) else { return };
+    let fleet = Fleet::start(0);
     for hours in [-6, 9] {
         let at = |minutes: i64| (Timestamp::now() + SignedDuration::from_mins(hours * 60 - minutes)).strftime("%F %T");
         fleet.write("base/app.log", &format!("{} old\n{} fresh\n", at(20), at(0)));
@@ -132,8 +138,9 @@ fn a_program_may_log_in_another_zone_than_its_droplet() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn new_files_are_followed_but_no_compressed_or_rotated_ones() {
-    let Some(fleet) = Fleet::start(0) else { return };
+    let fleet = Fleet::start(0);
     fleet.write("base/day-0.log.gz", "garbage\n");
     fleet.write("base/day-1.log", "today\n");
     let mut logs = fleet.spawn(&["logs", "-f", "--file", "~/day-*"]);
@@ -146,8 +153,9 @@ fn new_files_are_followed_but_no_compressed_or_rotated_ones() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_journal_that_fails_is_no_success() {
-    let Some(fleet) = Fleet::start(0) else { return };
+    let fleet = Fleet::start(0);
     fleet.write_program("base/journalctl", "case $* in *--since*) echo damaged >&2; exit 4;; *) echo x;; esac");
     let (code, _, err) = fleet.run(&["logs", "--unit", "shop"]);
     assert!(code == 1 && err.contains("damaged") && err.contains("exit code 4"), "{err}");

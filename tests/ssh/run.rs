@@ -8,8 +8,9 @@ use serde_json::Value;
 use super::fleet::{Fleet, LATER};
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn equal_results_of_twenty_droplets_are_grouped_and_each_failure_is_named() {
-    let Some(fleet) = Fleet::start(19) else { return };
+    let fleet = Fleet::start(19);
     fleet.hang("web004");
     fleet.refuse_key("web005");
     fleet.configure("web007", "ProxyJump bastion");
@@ -32,16 +33,18 @@ fn equal_results_of_twenty_droplets_are_grouped_and_each_failure_is_named() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn at_most_eight_connections_start_at_once() {
-    let Some(fleet) = Fleet::start(11) else { return };
+    let fleet = Fleet::start(11);
     fleet.api.droplets().iter().for_each(|name| fleet.hang(name));
     assert_eq!(fleet.run(&["run", "--", "true"]).0, 1);
     assert!((2..=8).contains(&fleet.most_hanging_connections()), "{}", fleet.most_hanging_connections());
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_command_that_floods_or_hangs_is_limited() {
-    let Some(fleet) = Fleet::start(0) else { return };
+    let fleet = Fleet::start(0);
     let (code, out, _) = fleet.run(&["run", "-o", "json", "--", "yes | head -c 1000000"]);
     let document: Value = serde_json::from_str(&out).unwrap();
     assert_eq!((code, document["droplets"][0]["skipped_bytes"].as_u64()), (0, Some(1_000_000 - 256 * 1024)));
@@ -50,8 +53,9 @@ fn a_command_that_floods_or_hangs_is_limited() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_lost_connection_and_ctrl_c_are_reported() {
-    let Some(fleet) = Fleet::start(1) else { return };
+    let fleet = Fleet::start(1);
     for (name, expected) in [("base", "base: connection lost"), ("web001", "web001: interrupted")] {
         let pipe = fleet.path(name).join("pipe");
         assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
@@ -69,8 +73,9 @@ fn a_lost_connection_and_ctrl_c_are_reported() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn nothing_runs_on_guests_or_without_permission() {
-    let Some(fleet) = Fleet::start(1) else { return };
+    let fleet = Fleet::start(1);
     let guest = fleet.api.id("web001");
     fleet.api.world.with(|world| world.untag_droplet("dropscale:clone:web:web", guest)).unwrap();
     assert_eq!(fleet.run(&["run", "--read-only", "--", "true"]).0, 3);
@@ -87,8 +92,9 @@ fn nothing_runs_on_guests_or_without_permission() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn host_keys_are_kept_by_id_and_always_checked() {
-    let Some(fleet) = Fleet::start(1) else { return };
+    let fleet = Fleet::start(1);
     fleet.configure("web001", "StrictHostKeyChecking yes");
     let (_, out, _) = fleet.run(&["run", "--", "echo hello"]);
     assert!(out.starts_with("base: hello\nweb001: the host key is unknown or has changed"), "{out}");
@@ -103,8 +109,9 @@ fn host_keys_are_kept_by_id_and_always_checked() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_shell_opens_on_the_sickest_droplet() {
-    let Some(fleet) = Fleet::start(3) else { return };
+    let fleet = Fleet::start(3);
     let sick = fleet.api.id("web002");
     fleet.api.world.with(|world| world.set_unhealthy(sick, true));
     fleet.spawn(&["status", "--watch"]).expect("health check");
@@ -117,8 +124,9 @@ fn a_shell_opens_on_the_sickest_droplet() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn input_reaches_every_droplet_or_nothing_runs() {
-    let Some(fleet) = Fleet::start(1) else { return };
+    let fleet = Fleet::start(1);
     let text = "a line\n".repeat(100_000);
     fleet.write("new.conf", &text);
     for (flag, code) in [("--yes", 2), ("--stdin", 0)] {

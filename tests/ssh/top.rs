@@ -3,7 +3,6 @@
 use std::fs::{self, File};
 use std::io::read_to_string;
 use std::os::unix::fs::symlink;
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 use serde_json::Value;
@@ -21,14 +20,11 @@ fn numbers(command: &str) -> Vec<f64> {
 }
 
 #[test]
+#[cfg_attr(not(all(has_sshd, has_awks)), ignore = "needs Linux, sshd, gawk, mawk, busybox and free")]
 fn every_awk_finds_a_busy_loop_and_agrees_with_free_and_df() {
-    let Some(fleet) = Fleet::start(2) else { return };
+    let fleet = Fleet::start(2);
     for (name, program, arguments) in [("base", "mawk", ""), ("web001", "gawk", ""), ("web002", "busybox", "awk")] {
-        if Path::new("/usr/bin").join(program).exists() {
-            fleet.write_program(&format!("{name}/awk"), &format!("exec {program} {arguments} \"$@\""));
-        } else {
-            assert!(std::env::var_os("DROPSCALE_TEST_SSHD").is_none(), "{program} is missing");
-        }
+        fleet.write_program(&format!("{name}/awk"), &format!("exec {program} {arguments} \"$@\""));
     }
     let spinner = fleet.path("a) b\x1b[2J");
     symlink("/bin/sh", &spinner).unwrap();
@@ -54,8 +50,9 @@ fn every_awk_finds_a_busy_loop_and_agrees_with_free_and_df() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn droplets_that_cannot_be_read_are_unknown_and_say_why() {
-    let Some(fleet) = Fleet::start(6) else { return };
+    let fleet = Fleet::start(6);
     fleet.hang("web001");
     fleet.refuse_key("web002");
     fleet.write_program("web003/awk", "printf 'awk: \\033[2Jnot found\\n'; exit 127");
@@ -76,8 +73,9 @@ fn droplets_that_cannot_be_read_are_unknown_and_say_why() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn watching_survives_a_lost_connection_and_leaves_nothing_behind_after_a_kill() {
-    let Some(fleet) = Fleet::start(1) else { return };
+    let fleet = Fleet::start(1);
     let pipe = fleet.path("base/alive");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     fleet.write_program("base/awk", "case $* in *version) ;; *) exec 9>~/alive;; esac; exec /usr/bin/awk \"$@\"");
@@ -100,8 +98,9 @@ fn watching_survives_a_lost_connection_and_leaves_nothing_behind_after_a_kill() 
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn the_page_logs_in_when_it_is_opened_and_shares_that_with_the_logs() {
-    let Some(fleet) = Fleet::start(2) else { return };
+    let fleet = Fleet::start(2);
     fleet.refuse_key("web002");
     fleet.write("base/app.log", "hello\n");
     let mut pty = fleet.in_terminal(&[]);
@@ -123,8 +122,9 @@ fn the_page_logs_in_when_it_is_opened_and_shares_that_with_the_logs() {
 }
 
 #[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn in_a_terminal_top_opens_the_page_and_does_not_scale() {
-    let Some(fleet) = Fleet::start(0) else { return };
+    let fleet = Fleet::start(0);
     let config = fs::read_to_string(fleet.path("config.toml")).unwrap();
     fleet.write("config.toml", &format!("{config}\nauto = true"));
     let mut pty = fleet.in_terminal(&["top"]);
