@@ -218,6 +218,30 @@ async fn a_clone_that_may_boot_at_any_moment_is_not_deleted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_overdue_clone_that_boots_between_two_attempts_to_delete_it_keeps_its_jobs() {
+    for has_drain in [true, false] {
+        let mut bench = workers(1, BACKLOG);
+        let spec = Arc::make_mut(&mut bench.spec);
+        (spec.timing.boot, spec.timing.delete) = (Duration::ZERO, MINUTE * 10);
+        spec.clone.drain.truncate(usize::from(has_drain));
+        let mut error = None;
+        bench.world.with(|world| {
+            world.inject(move |call| {
+                if call.method == "POST" && call.path == "/v2/droplets" {
+                    error = Some(ApiError::unprocessable("not now"));
+                }
+                error.take_if(|_| call.path.starts_with("/v2/droplets/")).map_or(ApiFault::None, ApiFault::Error)
+            });
+        });
+        let failure = bench.up().await.outcome.unwrap();
+        assert_eq!(bench.queue().killed, [""; 0]);
+        assert!(failure.text().contains("web002 may have jobs by now"), "{failure:?}");
+        assert!(bench.mutations().iter().any(|request| request.starts_with("DELETE /v2/droplets/")));
+        assert_eq!(bench.names(), ["web001", "web002"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn recovery_does_not_trust_a_draining_tag_or_an_old_report() {
     for is_reported in [false, true] {
         let bench = workers(1, BACKLOG);

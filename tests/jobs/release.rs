@@ -88,3 +88,17 @@ async fn autoscaling_continues_an_undo_at_the_maximum_and_keeps_the_workers_that
     }
     assert_eq!(bench.versions(), [OLD; 4]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_release_names_the_way_out_when_a_new_worker_loses_the_tag_of_the_cluster() {
+    let bench = workers(1, BACKLOG);
+    bench.start("a").await;
+    bench.serve_until(|seen| seen.serving().count() == 3).await;
+    let id = bench.by_hand("web002", |world, id| world.untag_droplet("web", id).map(|()| id)).unwrap();
+    sleep(MINUTE).await;
+    bench.reports(&format!("to add it, run `doctl compute droplet tag {id} --tag-name web`")).await;
+    bench.world.with(|world| world.tag_droplet("web", id)).unwrap();
+    sleep(MINUTE).await;
+    bench.serve().await;
+    assert_eq!((bench.versions(), bench.queue().killed.len()), (vec!["a".to_owned()], 0));
+}

@@ -1,4 +1,4 @@
-//! How long a bad version gets requests, with the default timing and droplets that serve after 90 seconds.
+//! Going back: how long a bad version gets requests, with the default timing and droplets that serve after 90 seconds.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
@@ -126,4 +126,24 @@ async fn a_repair_gets_time_for_its_health_check_although_nothing_else_serves() 
         sleep(MINUTE * 10 + MINUTE * phase / 2).await;
         bench.deploy("new").await.succeeds();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_accepted_version_whose_clones_fail_names_the_way_out() {
+    let mut bench = cluster(1, "");
+    bench.world.with(|world| world.add_snapshot("dead", Flaw::Dead));
+    let repair_trial_droplet = async {
+        while bench.names().len() < 2 {
+            sleep(MINUTE / 60).await;
+        }
+        bench.by_hand("web002", |world, id| world.set_unhealthy(id, false));
+    };
+    tokio::join!(bench.deploy("dead"), repair_trial_droplet).0.succeeds();
+    bench.configure().min = 3;
+    bench.serve_until(|seen| seen.backoffs.last().is_some_and(|backoff| backoff.failures == 3)).await;
+    bench.reports("Error: new clones of dead keep failing the health check").await;
+    bench.reports("replace it with `dropscale deploy --undo`").await;
+    bench.deploy("--undo").await.succeeds();
+    bench.serve_until(|seen| seen.serving().count() == 3).await;
+    assert_eq!(bench.versions(), [OLD; 2]);
 }

@@ -54,21 +54,3 @@ fn a_seed_tells_everything_that_happens() {
         assert_eq!(once, run::start(seed, false).unwrap());
     }
 }
-
-/// A person repairs the trial droplet of a snapshot that does not work, so that it is accepted.
-#[test]
-fn an_accepted_version_whose_clones_fail_names_the_way_out() {
-    run::start(8536, false).unwrap_or_else(|broken| panic!("{broken}"));
-}
-
-#[test]
-fn a_worker_that_boots_while_its_addition_is_undone_keeps_its_jobs() {
-    for seed in [1469, 10434, 18869] {
-        run::start(seed, false).unwrap_or_else(|broken| panic!("{broken}"));
-    }
-}
-
-#[test]
-fn a_release_of_workers_names_the_way_out_when_a_new_one_loses_its_tag() {
-    run::start(2434, false).unwrap_or_else(|broken| panic!("{broken}"));
-}
