@@ -24,6 +24,7 @@ mod keymap;
 #[doc(hidden)]
 pub mod live;
 pub mod logs;
+mod next;
 pub mod observe;
 pub mod policy;
 mod program;

@@ -83,7 +83,7 @@ fn no_two_types_have_the_same_name() {
 
 #[test]
 fn the_pure_modules_have_no_clock_and_no_io() {
-    for module in ["cluster", "policy", "release", "findings", "backtest"] {
+    for module in ["cluster", "policy", "release", "findings", "backtest", "next"] {
         for (path, text) in sources(&root().join("src").join(module)) {
             for word in ["Timestamp::now", "Instant", "SystemTime", "tokio", "std::fs", "reqwest"] {
                 assert!(!text.contains(word), "{} has {word}", path.display());

@@ -74,6 +74,11 @@ impl OperationKind {
     pub(crate) fn is_of_release(&self) -> bool {
         [Self::DEPLOY, Self::REPLACE].contains(&self)
     }
+
+    /// Returns true if it continues what earlier operations have started.
+    pub(crate) fn is_recovery(&self) -> bool {
+        self.phases.is_empty()
+    }
 }
 
 impl PartialEq for OperationKind {

@@ -236,6 +236,15 @@ impl OperationState {
         self.clones.iter().filter(|clone| clone.is_left_to_cloud()).filter_map(|clone| clone.droplet)
     }
 
+    /// The workers that a scale-down has marked, and that a later operation removes after their last jobs.
+    pub(crate) fn left_finishing(&self) -> impl Iterator<Item = DropletId> {
+        let is_marked = |clone: &&CloneProgress| {
+            let is_done = clone.outcome.as_ref().is_some_and(Outcome::is_done);
+            is_done && clone.phases.last().is_some_and(|phase| phase.phase == Phase::Mark)
+        };
+        self.clones.iter().filter(|_| self.kind == OperationKind::DOWN).filter(is_marked).filter_map(|it| it.droplet)
+    }
+
     /// The droplet, if it works on exactly one.
     #[must_use]
     pub fn droplet(&self) -> Option<DropletId> {
