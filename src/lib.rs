@@ -12,6 +12,7 @@ pub mod cloud;
 pub mod cluster;
 mod column;
 pub mod commands;
+mod compat;
 pub mod config;
 pub mod doctor;
 pub mod findings;

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::json;
 use crate::cluster::ClusterSpec;
+use crate::next::plan_dry_run;
 use crate::policy::{Refusal, ScalingAction};
 use crate::scaling::{OperationState, Plan};
 use crate::worker::Evaluation;
@@ -26,7 +27,7 @@ impl AutoResult {
         if refusal == Refusal::ReadOnly {
             return evaluation.change().map_or(Self::NoChange, |_| Self::Refused(refusal));
         }
-        match evaluation.plan_due_operation(spec) {
+        match plan_dry_run(&evaluation.decision, evaluation.situation(spec)) {
             None => Self::NoChange,
             Some(Ok(plan)) => Self::Planned(Box::new(plan)),
             Some(Err(refusal)) => Self::Refused(refusal),

@@ -5,28 +5,25 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::drains::{Drains, clones_to_drain};
+use super::drains::Drains;
+use super::driver::Driver;
 use super::operation::OperationRunner;
 use super::presence::announce;
 use super::upgrade::{Upgrade, adopt_former_clones};
-use crate::cloud::{ApiRequest, Cloud, CloudError, ConsistentCloud};
-use crate::cluster::{
-    ClusterSpec, LiveLoad, Member, Metric, Observation, OperationTag, Series, parse_releasing, short_list,
-};
+use crate::cloud::{Cloud, CloudError, ConsistentCloud};
+use crate::cluster::{ClusterSpec, LiveLoad, Metric, Observation, Series, parse_releasing};
 use crate::findings::{Finding, findings, other_limits};
 use crate::journal::{Journal, JournalWriter};
+use crate::next::{Goal, Situation, decided_change};
 use crate::observe::{MetricSelection, Observer, Samples};
-use crate::policy::{Decision, ForecastMode, Policy, Refusal, ScalingAction, ScalingMode, decide};
+use crate::policy::{Decision, ForecastMode, Policy, ScalingMode, decide};
 use crate::scaling::{
-    Change, Intent, Nonces, Operation, OperationState, Order, Plan, PlanOptions, Reporter, Selection, delete_tags,
-    expired_tags, has_recent_unused_tags, has_unfinished, unused_tags,
+    Change, Nonces, Operation, OperationState, Order, Reporter, delete_tags, expired_tags, has_recent_unused_tags,
+    unused_tags,
 };
 
 /// How often the whole account is searched for unused tags.
 const TAG_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
-
-/// How long a single run waits for drain commands.
-pub(crate) const DRAIN_PATIENCE: Duration = Duration::from_secs(30);
 
 /// A cluster at one moment, and what to do about it.
 #[derive(Debug, Clone)]
@@ -45,60 +42,16 @@ impl Evaluation {
     /// Returns the change that the decision asks for.
     #[must_use]
     pub fn change(&self) -> Option<Change> {
-        let count = self.decision.change();
-        match self.decision.action {
-            ScalingAction::Up => Some(Change::Up(count)),
-            ScalingAction::Down => Some(Change::Down(match self.decision.target() {
-                Some(droplet) => Selection::Droplets(vec![droplet]),
-                None => Selection::Count(count),
-            })),
-            ScalingAction::NoChange => None,
-        }
+        decided_change(&self.decision)
     }
 
-    fn is_delayed(&self, spec: &ClusterSpec) -> bool {
-        self.observation.pause().is_some() || self.observation.backoff(&spec.timing).is_some()
+    pub(crate) fn situation<'a>(&'a self, spec: &'a ClusterSpec) -> Situation<'a> {
+        Situation { observation: &self.observation, spec, policy: &self.policy }
     }
 
-    /// Returns the operation that autoscaling runs now. Unfinished operations come first, but not during a pause or backoff.
-    #[must_use]
-    pub fn due_operation(&self, spec: &ClusterSpec) -> Option<Operation> {
-        let observation = &self.observation;
-
-        let change = match self.change() {
-            _ if has_unfinished(observation) => (!self.is_delayed(spec)).then_some(Change::Recover),
-            Some(Change::Up(count)) if self.can_scale_up(spec) => Some(Change::Up(count)),
-            change => self.release_step(spec).or(change),
-        }?;
-        Some(Operation { change, decision: Some(Arc::clone(&self.decision)) })
-    }
-
-    /// Plans what [`Controller::act`] would do if every finishing clone turned out to be idle.
-    pub(crate) fn plan_due_operation(&self, spec: &ClusterSpec) -> Option<Result<Plan, Refusal>> {
-        if self.policy.mode == ScalingMode::Advise {
-            return None;
-        }
-        let plan = |change: Change, seen| change.plan(seen, spec, &self.policy, PlanOptions::default());
-        let draining = clones_to_drain(&self.observation, spec);
-        let mut planned = if let Some(operation) = self.due_operation(spec) {
-            plan(operation.change, &self.observation)
-        } else {
-            let (mut drained, mut reports) = (Observation::clone(&self.observation), Vec::new());
-            for Member { droplet, .. } in drained.members.iter_mut().filter(|member| draining.contains(&&**member)) {
-                droplet.tags.push(OperationTag { at: drained.at, ..droplet.finishing()? }.draining());
-                reports.extend(ApiRequest::add_tag("<draining>", droplet.id));
-            }
-            if self.is_delayed(spec) || !has_unfinished(&drained) {
-                return None;
-            }
-            plan(Change::Recover, &drained).map(|plan| Plan { requests: [reports, plan.requests].concat(), ..plan })
-        };
-        let running: Vec<&Member> = draining.into_iter().filter(|clone| !clone.is_off()).collect();
-        if let Some(plan) = planned.as_mut().ok().filter(|_| !running.is_empty()) {
-            let names = short_list(&running, |clone| clone.droplet.name.clone());
-            plan.warnings.push(format!("{names} must be idle to be removed. A dry run does not run `clone.drain`"));
-        }
-        Some(planned)
+    /// Returns the goal of autoscaling after this evaluation.
+    pub(crate) fn goal(&self) -> Goal {
+        Goal::Autoscale(Arc::clone(&self.decision))
     }
 }
 
@@ -318,27 +271,16 @@ impl<C: Cloud> Controller<C> {
         report: Reporter,
         stop: impl Future<Output = ()>,
     ) -> Option<OperationState> {
-        if self.policy.mode == ScalingMode::Advise {
-            return None;
-        }
-        announce(&*self.cloud, &self.spec, &self.policy, &evaluation.observation, true).await;
-        self.clean_up(&evaluation.observation).await;
-        self.start_drains(&evaluation.observation);
-        let mut stop = std::pin::pin!(stop);
-        if let Some(operation) = evaluation.due_operation(&self.spec) {
-            return Some(self.run(operation, report, stop).await);
-        }
-        let order = tokio::select! {
-            biased;
-            order = self.removal_after_drains(evaluation) => order?,
-            () = &mut stop => return None,
-        };
-        Some(self.run_order(order, report, stop).await)
+        self.start_round(&evaluation.observation).await;
+        let mut driver = Driver::new(self, &|_| {}, report, stop).knowing(Some(Arc::clone(&evaluation.observation)));
+        driver.pursue(&evaluation.goal()).await.1.pop()
     }
 
-    /// Returns the operation that removes the clones which the drain command reports idle now. The next run may come too late for that.
-    async fn removal_after_drains(&mut self, evaluation: &Evaluation) -> Option<Order> {
-        let is_due = Box::pin(self.wait_for_drains(DRAIN_PATIENCE)).await && !evaluation.is_delayed(&self.spec);
-        is_due.then(|| Order { intent: Intent::RemoveIdle, decision: Some(Arc::clone(&evaluation.decision)) })
+    /// Tells other machines that this one scales the cluster, and deletes expired tags.
+    pub(crate) async fn start_round(&mut self, observation: &Observation) {
+        if self.policy.mode != ScalingMode::Advise {
+            announce(&*self.cloud, &self.spec, &self.policy, observation, true).await;
+            self.clean_up(observation).await;
+        }
     }
 }

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::Controller;
 use crate::cloud::Cloud;
-use crate::cluster::{ClusterSpec, Droplet, DropletId, Member, Observation};
-use crate::scaling::{DrainAnswer, ask_if_idle, has_unfinished};
+use crate::cluster::{Droplet, DropletId, Observation};
+use crate::next::clones_to_drain;
+use crate::scaling::{DrainAnswer, ask_if_idle};
 
 /// The commands that are running. Dropping this kills them, and the next controller starts them again.
 #[derive(Default)]
@@ -42,13 +43,6 @@ impl Drains {
             }
         }
     }
-}
-
-/// Returns the finishing clones that are removed as soon as they are idle.
-pub(super) fn clones_to_drain<'a>(observation: &'a Observation, spec: &ClusterSpec) -> Vec<&'a Member> {
-    let can_ask = |member: &&Member| !member.droplet.is_kept(spec) && (member.is_off() || !spec.clone.drain.is_empty());
-    let is_allowed = observation.require_known_tags().is_ok();
-    observation.finishing().filter(|_| is_allowed).filter(can_ask).collect()
 }
 
 impl<C: Cloud> Controller<C> {
@@ -85,20 +79,12 @@ impl<C: Cloud> Controller<C> {
         self.drains.errors.values()
     }
 
-    /// Waits this long for the commands. Returns true as soon as all have ended, if a clone can be removed now.
+    /// Waits this long for the commands. Returns as soon as all have ended, with true if a clone can be removed now.
     pub(crate) async fn wait_for_drains(&mut self, longest: Duration) -> bool {
         let (deadline, mut is_any_idle) = (Instant::now() + longest, false);
         while let Ok(Some(result)) = timeout_at(deadline, self.drains.tasks.join_next()).await {
             is_any_idle |= result.is_ok_and(|answer| self.drains.record(answer, &self.spec.name));
         }
-        // Lists are updated late.
-        let deadline = Instant::now() + self.spec.timing.poll;
-        while is_any_idle && Instant::now() < deadline {
-            if self.observer.read().await.is_ok_and(|seen| has_unfinished(&seen)) {
-                return true;
-            }
-            sleep(self.spec.timing.step_poll).await;
-        }
-        false
+        is_any_idle
     }
 }

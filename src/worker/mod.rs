@@ -1,8 +1,8 @@
 //! Watches the configured clusters and scales them. Commands come in through a channel, and the latest [`AppState`] goes
 //! out through another. Nothing here knows how it is displayed.
 //!
-//! [`start`] runs one `cluster_task` per cluster. `controller` reads a cluster and decides, `operation` runs operations, `release` drives a release,
-//! `changes` finds what is worth an [`Event`], `detail` fetches more about the droplet that is shown, and
+//! [`start`] runs one `cluster_task` per cluster. `controller` reads a cluster and decides, and `operation` runs operations. `driver` is
+//! the loop of the commands, and `release` uses it for a whole release. `changes` finds what is worth an [`Event`], `detail` fetches more about the droplet that is shown, and
 //! `upgrade` adopts clones of version `2f7c62e`.
 
 mod account;
@@ -13,6 +13,7 @@ mod controller;
 mod detail;
 mod detail_schedule;
 mod drains;
+mod driver;
 mod event;
 mod operation;
 mod outage;
@@ -25,10 +26,9 @@ mod upgrade;
 #[doc(hidden)]
 pub use account::{AccountSetup, AccountState};
 pub use command::{Command, DemoCommand};
-pub(crate) use controller::DRAIN_PATIENCE;
 pub use controller::{Controller, Evaluation};
+pub(crate) use driver::DRAIN_PATIENCE;
 pub use event::{Event, EventKind};
-pub use operation::allows_next;
 pub use outage::{Outage, Retry};
 pub use release::{ReleaseEnd, ReleaseError};
 pub use start::{ClusterSetup, Handle, Setup, start};
@@ -38,3 +38,6 @@ pub use state::{
     AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, PastMetrics, Quantity,
     cluster_flag,
 };
+
+#[doc(hidden)]
+pub use crate::next::allows_next;

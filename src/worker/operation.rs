@@ -7,14 +7,7 @@ use crate::cluster::ClusterSpec;
 use crate::journal::Journal;
 use crate::observe::Observer;
 use crate::policy::Policy;
-use crate::scaling::{Nonces, OperationState, Order, Outcome, Reporter, Scaler};
-
-/// Returns true if a requested operation may start after this recovery. If the recovery was refused, another controller was
-/// faster, or the next operation is refused for the same reason.
-#[must_use]
-pub fn allows_next(recovery: &OperationState) -> bool {
-    recovery.was_refused_at_start() || recovery.outcome.as_ref().is_some_and(Outcome::is_done)
-}
+use crate::scaling::{Nonces, OperationState, Order, Reporter, Scaler};
 
 /// Runs the operations of one cluster, and records them in the journal.
 pub struct OperationRunner<C> {

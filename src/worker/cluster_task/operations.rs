@@ -10,7 +10,7 @@ use crate::cloud::Cloud;
 use crate::cluster::DropletId;
 use crate::policy::Refusal;
 use crate::scaling::{Change, OperationKind, OperationState, Order, Outcome, has_unfinished, unfinished_clones};
-use crate::worker::operation::allows_next;
+use crate::worker::allows_next;
 use crate::worker::{ClusterState, Evaluation, EventKind};
 
 impl<C: Cloud> ClusterTask<'_, C> {
