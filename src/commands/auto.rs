@@ -2,24 +2,22 @@
 //! the variant that continues.
 
 use serde_json::Value;
-use tokio::sync::Notify;
 
-use super::{scale, status, text, wait};
+use super::operator::Operator;
+use super::{scale, status, text};
 use crate::policy::Refusal;
 use crate::program::auto::AutoResult;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::json;
 use crate::program::session::{ApiController, Session};
-use crate::program::signals::Signals;
 use crate::worker::Evaluation;
 
 /// Runs the command.
 pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;
-    let mut signals = Signals::listen()?;
-    let run = AutoRun::new(evaluation, session, &mut controller, &mut signals, console).await?;
+    let run = AutoRun::new(evaluation, controller, session, console).await?;
     console.show(|| run.document(session), || run.text(session, console))?;
     Ok(run.exit_code())
 }
@@ -34,20 +32,18 @@ impl AutoRun {
     /// Runs the operation that is due, or plans it if nothing may be changed.
     async fn new(
         evaluation: Evaluation,
+        controller: ApiController,
         session: &Session,
-        controller: &mut ApiController,
-        signals: &mut Signals,
         console: Console,
     ) -> Result<Self, Failure> {
         if let Some(refusal) = Refusal::from_flags(session.config.read_only, session.dry_run) {
             let result = AutoResult::plan(&evaluation, session.spec(), refusal);
             return Ok(Self { evaluation, result });
         }
-        let stop = Notify::new();
-        let work = controller.act(&evaluation, scale::reporter(console), stop.notified());
-        let operation = signals.guard(work, &stop, console).await?;
-        session.flush_journal(console);
-        wait::warn_of_drain_errors(controller, console);
+        let mut operator = Operator::new(controller, session, console)?;
+        operator.controller.start_round(&evaluation.observation).await;
+        let stopped = "exited before the run was complete. The next one continues";
+        let operation = operator.pursue(&evaluation.goal(), Some(&evaluation.observation), stopped).await?.pop();
         let result = operation.map_or(AutoResult::NoChange, |operation| AutoResult::Operation(Box::new(operation)));
         Ok(Self { evaluation, result })
     }

@@ -6,21 +6,23 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::scale::{Operator, confirm, result};
+use super::operator::Operator;
+use super::scale::{confirm, result};
 use super::{rehearse, text};
 use crate::cloud::{Cloud, CloudErrorKind};
-use crate::cluster::{Observation, plural};
+use crate::cluster::plural;
 use crate::config::Origin;
 use crate::doctor::{Diagnosis, Facts, MissingScopes, Program, Topic, diagnose};
 use crate::findings::Level;
 use crate::hook::is_executable;
+use crate::next::Goal;
 use crate::policy::Refusal;
 use crate::program::console::{Console, Style, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::json::progress;
 use crate::program::options::OutputFormat;
 use crate::program::session::Session;
-use crate::scaling::{Change, Operation, OperationState, expired_tags};
+use crate::scaling::{OperationState, expired_tags};
 use crate::worker::Evaluation;
 
 /// The arguments of `doctor`.
@@ -65,7 +67,7 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
         return Err(Refusal::in_flight(lock, observation.at).into());
     }
     let has_expired_tags = !expired_tags(observation, session.spec(), session.policy()).is_empty();
-    let has_work = is_half_done || observation.finishing().next().is_some() || has_lost_tags(observation);
+    let has_work = is_half_done || observation.finishing().next().is_some() || !observation.lost.restorable.is_empty();
     if !args.fix || session.dry_run || !(has_work || has_expired_tags) {
         console.show(|| document(&found, &[]), || report(&found, session, console.style))?;
         return Ok(exit_code(&found));
@@ -78,7 +80,9 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     }
     confirm(args.yes, "Finish interrupted operations, and delete expired tags?", console)?;
     let mut operator = Operator::new(controller, session, console)?;
-    let operations = Box::pin(repair(&mut operator, &evaluation)).await?;
+    operator.controller.clean_up(observation).await;
+    let stopped = "exited before the repair was complete. Run the command again";
+    let operations = operator.pursue(&Goal::Repair, Some(observation), stopped).await?;
     let found = check(session, &operator.controller.evaluate().await?).await;
     let text = || {
         let results: String = operations.iter().map(|operation| result(operation, console.style)).collect();
@@ -86,25 +90,6 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     };
     console.show(|| document(&found, &operations), text)?;
     Ok(exit_code(&found))
-}
-
-fn has_lost_tags(observation: &Observation) -> bool {
-    !observation.lost.restorable.is_empty()
-}
-
-/// Finishes or undoes what was interrupted. Returns the operations that this took.
-async fn repair(operator: &mut Operator<'_>, evaluation: &Evaluation) -> Result<Vec<OperationState>, Failure> {
-    let observation = &evaluation.observation;
-    let mut operations = Vec::from_iter(operator.clean_up(evaluation).await?);
-    if operator.signals.was_received {
-        return Ok(operations);
-    }
-    operations.extend(operator.remove_idle(observation).await?);
-    if operations.is_empty() && has_lost_tags(observation) {
-        operations.push(operator.run(Operation::requested(Change::Replace)).await?);
-    }
-    operations.extend(operator.wait_for_creations(observation).await?);
-    Ok(operations)
 }
 
 /// Makes all checks. The scopes for changes only matter if changes are allowed.

@@ -5,8 +5,9 @@ use std::fmt::Write;
 use clap::Args;
 use serde_json::json;
 
+use super::operator::Operator;
 use super::pause::report;
-use super::scale::{CONFIRMED, Operator, Preview, exit_code, result};
+use super::scale::{CONFIRMED, Preview, exit_code, result};
 use super::text::next_limits;
 use crate::cloud::Cloud;
 use crate::cluster::{Observation, TemporaryLimits};
@@ -16,7 +17,7 @@ use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
 use crate::program::{Stream, json};
-use crate::scaling::{Change, Operation};
+use crate::scaling::{Change, Order};
 
 /// The arguments of `limits`.
 #[derive(Debug, Clone, Default, Args)]
@@ -68,7 +69,7 @@ pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Resu
         return Ok(Exit::Done);
     }
     let mut operator = Operator::new(session.scaling_controller(), session, console)?;
-    let state = operator.run(Operation::requested(change)).await?;
+    let state = operator.run(Order::requested(change), &observation.into()).await?;
     console.show(|| json::operation(&state), || session.command_flags.complete(&result(&state, console.style)))?;
     Ok(exit_code(&state))
 }

@@ -19,6 +19,7 @@ mod limits;
 mod line;
 mod logs;
 mod man;
+mod operator;
 mod pause;
 mod rehearse;
 mod report;
@@ -32,7 +33,6 @@ mod stdin;
 mod text;
 mod top;
 mod unlock;
-mod wait;
 
 use std::path::Path;
 

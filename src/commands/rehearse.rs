@@ -11,21 +11,23 @@ use futures::future::OptionFuture;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use super::scale::{CONFIRMED, Operator, Preview, exit_code, outcome};
+use super::operator::Operator;
+use super::scale::{CONFIRMED, Preview, exit_code, outcome};
 use super::text::{TextTable, plain};
 use crate::cloud::{Cloud, DropletAction};
 use crate::cluster::{DropletId, Price, format_duration};
 use crate::doctor::rehearse::{Durations, Step, Timeout, compare, measure_droplet, measure_phases, measure_tag};
 use crate::doctor::report::{ApiReport, LagMeter};
+use crate::next::Goal;
 use crate::program::Stream;
 use crate::program::console::{Console, Style};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::{Session, random_nonces};
-use crate::scaling::{Change, Operation, OperationState, Phase, PhaseState, Selection, removal_requests};
+use crate::scaling::{Change, OperationState, Order, Phase, PhaseState, removal_requests};
 use crate::worker::Evaluation;
 
-/// How often the removal is tried.
-const MAX_REMOVALS: usize = 5;
+/// For how many refreshes a new clone that was never seen may still appear.
+const REFRESHES_FOR_MISSING: u32 = 5;
 
 /// The clone that was created, with its name.
 type Created = watch::Receiver<Option<(DropletId, String)>>;
@@ -119,7 +121,7 @@ async fn rehearse(
     session: &Session,
     console: Console,
 ) -> Result<Rehearsal, Failure> {
-    let added = operator.scale(Operation::requested(Change::Up(1)), evaluation).await?;
+    let added = operator.scale(Order::requested(Change::Up(1)), evaluation).await?;
     let Some(id) = added.droplet() else { return Err(Failure::new(exit_code(&added), outcome(&added))) };
     let meter = meter.filter(|_| exit_code(&added) == Exit::Done);
     if let Some(meter) = meter {
@@ -129,30 +131,18 @@ async fn rehearse(
     }
     let actions = session.cloud.actions(id).await.unwrap_or_default();
     let creation = actions.into_iter().find(|action| action.kind == "create");
-    // A new droplet that was never seen may still appear.
-    let mut was_seen = exit_code(&added) == Exit::Done || phases(&added).any(|phase| phase.phase == Phase::Delete);
-    let mut rehearsal = Rehearsal { operations: vec![added], creation, is_removed: false };
-    for removal in 0..=MAX_REMOVALS {
-        if operator.signals.was_received {
-            let text = rehearsal.operations.last().map_or("", outcome);
-            return Err(Failure::new(Exit::Failed, text));
-        }
-        let is_missing = session.cloud.droplet(id).await.is_err_and(|error| error.is_not_found());
-        was_seen |= !is_missing;
-        rehearsal.is_removed = is_missing && was_seen;
-        if rehearsal.is_removed || removal == MAX_REMOVALS {
-            break;
-        }
-        let is_interrupted = removal > 0 && !operator.wait().await;
-        if is_interrupted || is_missing {
-            continue;
-        }
-        match remove(operator, id).await {
-            Ok(removed) => rehearsal.operations.push(removed),
-            Err(failure) if operator.signals.was_received => return Err(failure),
-            Err(failure) => console.warn(failure.message.as_deref().unwrap_or_default()),
-        }
+    let was_seen = exit_code(&added) == Exit::Done || phases(&added).any(|phase| phase.phase == Phase::Delete);
+    let mut operations = vec![added];
+    if !operator.signals.was_received {
+        let patience = if was_seen { Duration::ZERO } else { session.spec().timing.poll * REFRESHES_FOR_MISSING };
+        let goal = Goal::Discard(id, session.cloud.clock().now() + patience);
+        operations.extend(operator.pursue(&goal, None, "exited before the clone was removed").await?);
     }
+    if operator.signals.was_received {
+        return Err(Failure::new(Exit::Failed, operations.last().map_or("", outcome)));
+    }
+    let is_missing = session.cloud.droplet(id).await.is_err_and(|error| error.is_not_found());
+    let rehearsal = Rehearsal { is_removed: is_missing && (was_seen || operations.len() > 1), operations, creation };
     if let Some(meter) = meter {
         unless_interrupted(operator, meter.finish()).await;
     }
@@ -166,11 +156,6 @@ async fn unless_interrupted(operator: &mut Operator<'_>, work: impl Future<Outpu
             () = operator.signals.receive() => {}
         }
     }
-}
-
-async fn remove(operator: &mut Operator<'_>, id: DropletId) -> Result<OperationState, Failure> {
-    let evaluation = operator.controller.evaluate().await?;
-    operator.scale(Operation::requested(Change::Down(Selection::Droplets(vec![id]))), &evaluation).await
 }
 
 /// Measures what the operations do not show, while they run.

@@ -2,16 +2,15 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use tokio::time::Instant;
-
-use super::scale::{CONFIRMED, Operator, exit_code, outcome};
+use super::operator::Operator;
+use super::scale::{CONFIRMED, exit_code, outcome};
 use crate::cluster::{Droplet, DropletId};
-use crate::observe::health::OUTAGE_PATIENCE;
-use crate::policy::Refusal;
-use crate::program::console::{Console, safe};
+use crate::next::Goal;
+use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
-use crate::scaling::{Change, Operation, RollingTask, has_unfinished};
+use crate::program::signals::ABANDONED;
+use crate::scaling::{Change, RollingTask};
 use crate::ssh::{RemoteCommand, RemoteResult, SshError};
 
 type Results = Arc<Mutex<std::collections::BTreeMap<DropletId, RemoteResult>>>;
@@ -71,61 +70,29 @@ impl<'a> RollingCommand<'a> {
     pub async fn run(&self) -> Result<(), Failure> {
         let mut operator = Operator::new(self.session.scaling_controller(), self.session, self.console)?;
         for batch in &self.batches {
-            if let Err(failure) = self.run_batch(batch.clone(), &mut operator).await {
-                let recovery = operator.run(Operation::requested(Change::Recover)).await?;
-                if !recovery.was_refused_at_start() {
-                    self.say(outcome(&recovery));
-                }
+            if let Err(failure) = run_batch(batch, &mut operator).await {
+                let put_back = Goal::Finish(batch.droplets.clone());
+                let recoveries = operator.pursue(&put_back, None, ABANDONED).await?;
+                recoveries.iter().filter(|it| !it.was_refused_at_start()).for_each(|it| operator.say(outcome(it)));
                 return Err(failure);
             }
         }
         Ok(())
     }
 
-    async fn run_batch(&self, mut batch: RollingTask, operator: &mut Operator<'_>) -> Result<(), Failure> {
-        let (mut observer, interrupted) = (self.session.observer(), || Failure::new(Exit::Failed, "interrupted"));
-        let mut read_at = Instant::now();
-        loop {
-            let observation = match observer.read_with_health().await {
-                Err(error) if error.is_transient() && read_at.elapsed() < OUTAGE_PATIENCE => {
-                    self.say(&format!("{}. Retrying", error.explain()));
-                    operator.wait().await.then_some(()).ok_or_else(interrupted)?;
-                    continue;
-                }
-                read => read?,
-            };
-            // Scaling may have removed some.
-            batch.droplets.retain(|id| observation.member(*id).is_some());
-            if batch.droplets.is_empty() {
-                return Ok(());
-            } else if let Some(lock) = observation.lock() {
-                self.say(&format!("Waiting: {}", Refusal::in_flight(lock, observation.at)));
-            } else {
-                let change = if has_unfinished(&observation) { Change::Recover } else { Change::Roll(batch.clone()) };
-                let policy = self.session.policy().in_force(&observation);
-                self.say(&change.plan(&observation, self.session.spec(), &policy, CONFIRMED)?.text);
-                let state = operator.run(Operation::requested(change.clone())).await?;
-                if operator.signals.was_received {
-                    return Err(interrupted());
-                } else if exit_code(&state) != Exit::Done && !state.was_refused_at_start() {
-                    return Err(Failure::new(Exit::Failed, outcome(&state)));
-                }
-                self.say(outcome(&state));
-                if exit_code(&state) == Exit::Done && change != Change::Recover {
-                    return Ok(());
-                }
-            }
-            operator.wait().await.then_some(()).ok_or_else(interrupted)?;
-            read_at = Instant::now();
-        }
-    }
-
-    fn say(&self, text: &str) {
-        self.console.note(&safe(&self.session.command_flags.complete(text), self.console.style));
-    }
-
     /// Returns what the command did on a droplet, if it was started there.
     pub fn result(&self, id: DropletId) -> Option<RemoteResult> {
         self.results.lock().unwrap_or_else(PoisonError::into_inner).get(&id).cloned()
+    }
+}
+
+async fn run_batch(batch: &RollingTask, operator: &mut Operator<'_>) -> Result<(), Failure> {
+    let interrupted = "interrupted";
+    match operator.pursue(&Goal::Roll(batch.clone()), None, interrupted).await?.pop() {
+        _ if operator.signals.was_received => Err(Failure::new(Exit::Failed, interrupted)),
+        Some(last) if exit_code(&last) != Exit::Done && !last.was_refused_at_start() => {
+            Err(Failure::new(Exit::Failed, outcome(&last)))
+        }
+        _ => Ok(()),
     }
 }

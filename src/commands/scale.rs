@@ -6,24 +6,23 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use clap::Args;
 use serde_json::Value;
-use tokio::sync::{Notify, watch};
 
 use super::find::find_member;
+use super::operator::Operator;
 use super::text;
 use crate::cloud::ApiRequest;
-use crate::cluster::{DropletId, Role, plural};
+use crate::cluster::{Role, plural};
 use crate::policy::Refusal;
 use crate::program::console::{Console, Ink, Style, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::options::OutputFormat;
 use crate::program::session::{ApiController, Session};
-use crate::program::signals::Signals;
 use crate::program::{Stream, json};
 use crate::scaling::{
-    Change, Operation, OperationKind, OperationState, Outcome, Plan, PlanOptions, Reporter, Selection, change_to_count,
+    Change, OperationKind, OperationState, Order, Outcome, Plan, PlanOptions, Reporter, Selection, change_to_count,
     has_unfinished,
 };
-use crate::worker::{Evaluation, allows_next};
+use crate::worker::Evaluation;
 
 /// The arguments of `up`.
 #[derive(Debug, Clone, Default, Args)]
@@ -184,8 +183,8 @@ async fn scale(
         return Ok(Exit::Done);
     }
     // The droplets that the user confirms, even if newer ones appear.
-    let operation = Operation::requested(plan.change);
-    let state = Operator::new(controller, session, console)?.scale(operation, evaluation).await?;
+    let order = Order::requested(plan.change);
+    let state = Operator::new(controller, session, console)?.scale(order, evaluation).await?;
     console.show(|| json::operation(&state), || session.command_flags.complete(&result(&state, console.style)))?;
     Ok(exit_code(&state))
 }
@@ -233,73 +232,6 @@ pub fn confirm(yes: bool, question: &str, console: Console) -> Result<(), Failur
         return Err(Failure::new(Exit::Refused, text));
     }
     console.confirm(question)
-}
-
-/// Runs the operations of a command and prints their progress.
-pub struct Operator<'a> {
-    pub controller: ApiController,
-    pub signals: Signals,
-    /// The first clone that was created, with its name.
-    pub created: watch::Sender<Option<(DropletId, String)>>,
-    pub(super) session: &'a Session,
-    pub(super) console: Console,
-    /// Whether the last refresh has failed while it waits.
-    pub(super) is_api_failing: bool,
-}
-
-impl<'a> Operator<'a> {
-    /// From now on, signals interrupt operations instead of ending the program.
-    pub fn new(controller: ApiController, session: &'a Session, console: Console) -> Result<Self, Failure> {
-        let (signals, created) = (Signals::listen()?, watch::Sender::new(None));
-        Ok(Self { controller, signals, created, session, console, is_api_failing: false })
-    }
-
-    /// Runs a confirmed operation, and waits for clones whose creation takes long. An unfinished operation comes first.
-    pub async fn scale(&mut self, operation: Operation, evaluation: &Evaluation) -> Result<OperationState, Failure> {
-        if let Some(recovery) = self.clean_up(evaluation).await?
-            && !allows_next(&recovery)
-        {
-            let text = outcome(&recovery);
-            let text = format!("cannot finish an earlier operation, so nothing else was started: {text}");
-            return Err(Failure::new(exit_code(&recovery), text));
-        }
-        let mut state = self.run(operation).await?;
-        self.wait_for_additions(&mut state).await?;
-        if state.kind == OperationKind::DOWN && !self.session.spec().clone.drain.is_empty() {
-            Box::pin(self.wait_for_jobs(&mut state)).await?;
-        }
-        Ok(state)
-    }
-
-    /// Deletes expired tags, and finishes or undoes an unfinished operation.
-    pub async fn clean_up(&mut self, evaluation: &Evaluation) -> Result<Option<OperationState>, Failure> {
-        self.controller.clean_up(&evaluation.observation).await;
-        if !has_unfinished(&evaluation.observation) {
-            return Ok(None);
-        }
-        self.console.note("Finishing an earlier operation first");
-        self.run(Operation::requested(Change::Recover)).await.map(Some)
-    }
-
-    /// Runs an operation until it ends or a signal interrupts it.
-    pub async fn run(&mut self, operation: Operation) -> Result<OperationState, Failure> {
-        let (stop, print, created) = (Notify::new(), reporter(self.console), self.created.clone());
-        let report: Reporter = Arc::new(move |state| {
-            print(state);
-            let clone = state.clones.iter().find_map(|clone| Some((clone.droplet?, clone.name.clone()?)));
-            created.send_if_modified(|created| {
-                let is_new = created.is_none() && state.kind == OperationKind::UP && clone.is_some();
-                if is_new {
-                    *created = clone;
-                }
-                is_new
-            });
-        });
-        let work = self.controller.run(operation, report, stop.notified());
-        let state = self.signals.guard(work, &stop, self.console).await?;
-        self.session.flush_journal(self.console);
-        Ok(state)
-    }
 }
 
 /// Prints each phase to standard error.

@@ -10,6 +10,9 @@ use tokio::sync::Notify;
 use super::console::Console;
 use super::exit::{Exit, Failure};
 
+/// The failure of a program that has not waited for the end of an interrupted operation.
+pub const ABANDONED: &str = "exited before the operation finished. Run `dropscale doctor --fix` to finish or undo it";
+
 /// Whether any listener of this process has received a signal.
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
 
@@ -67,10 +70,7 @@ impl Signals {
         tokio::select! {
             biased;
             result = work => Ok(result),
-            () = two_signals => {
-                let text = "exited before the operation finished. Run `dropscale doctor --fix` to finish or undo it";
-                Err(Failure::new(Exit::Failed, text))
-            }
+            () = two_signals => Err(Failure::new(Exit::Failed, ABANDONED)),
         }
     }
 }

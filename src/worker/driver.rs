@@ -28,7 +28,7 @@ const PATIENCE: Duration = Duration::from_secs(600);
 const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How long a single run waits for drain commands.
-pub(crate) const DRAIN_PATIENCE: Duration = Duration::from_secs(30);
+const DRAIN_PATIENCE: Duration = Duration::from_secs(30);
 
 const REMINDER_INTERVAL: Duration = Duration::from_secs(300);
 

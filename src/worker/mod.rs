@@ -27,7 +27,7 @@ mod upgrade;
 pub use account::{AccountSetup, AccountState};
 pub use command::{Command, DemoCommand};
 pub use controller::{Controller, Evaluation};
-pub(crate) use driver::DRAIN_PATIENCE;
+pub(crate) use driver::{Driver, Halt};
 pub use event::{Event, EventKind};
 pub use outage::{Outage, Retry};
 pub use release::{ReleaseEnd, ReleaseError};

@@ -52,7 +52,7 @@ fn answer_with(api: &Api, status: u16) {
 /// Lets the API fail for a while, and then revokes the token.
 fn assert_reports_api_errors(mut waiting: Waiting, api: &Api) {
     answer_with(api, 500);
-    waiting.expect("Still waiting");
+    waiting.expect("Retrying");
     answer_with(api, 401);
     let (code, document) = waiting.finish();
     assert!(code == 4 && document.to_string().contains("dropscale doctor --fix"), "{code} {document}");
