@@ -13,6 +13,7 @@ use crate::cluster::{
     Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, ScalingRecord, Series, Unit,
 };
 use crate::findings::Finding;
+use crate::next::{Attempts, Goal, Next, Situation, next};
 use crate::observe::Samples;
 use crate::policy::{Decision, Policy, Refusal};
 use crate::scaling::{Change, Operation, OperationState, Plan, PlanOptions};
@@ -145,6 +146,12 @@ impl ClusterState {
             &self.policy,
             options,
         ))
+    }
+
+    /// Returns what comes next for a goal, once the cluster has been read.
+    pub(crate) fn next(&self, goal: &Goal) -> Option<Next> {
+        let observation = self.observation.as_ref().filter(|_| self.group.is_none())?;
+        Some(next(goal, Situation { observation, spec: &self.spec, policy: &self.policy }, &Attempts::default()))
     }
 
     /// Returns true while an operation of this process is running.

@@ -7,10 +7,9 @@ use tokio::task::JoinError;
 
 use super::ClusterTask;
 use crate::cloud::Cloud;
-use crate::cluster::DropletId;
+use crate::next::{Goal, Next, Obstacle, allows_next};
 use crate::policy::Refusal;
-use crate::scaling::{Change, OperationKind, OperationState, Order, Outcome, has_unfinished, unfinished_clones};
-use crate::worker::allows_next;
+use crate::scaling::{OperationKind, OperationState, Order, Outcome};
 use crate::worker::{ClusterState, Evaluation, EventKind};
 
 impl<C: Cloud> ClusterTask<'_, C> {
@@ -26,13 +25,18 @@ impl<C: Cloud> ClusterTask<'_, C> {
         self.inbox.has_requested_release |= is_deployment;
         if self.operation.is_some() || (is_deployment && self.is_locked_by_others()) {
             self.queue(order);
-        } else if !is_deployment
-            && self.state.observation.as_ref().is_some_and(|observation| has_unfinished(observation))
-        {
+        } else if let Some(recovery) = self.recovery_before(&order) {
             self.queue(order);
-            self.start(Order::requested(Change::Recover));
+            self.start(recovery);
         } else {
             self.start(order);
+        }
+    }
+
+    fn recovery_before(&self, order: &Order) -> Option<Order> {
+        match self.state.next(&Goal::Request(order.clone()))? {
+            Next::Do(first) if first.order != *order => Some(first.order),
+            _ => None,
         }
     }
 
@@ -63,34 +67,30 @@ impl<C: Cloud> ClusterTask<'_, C> {
 
     /// Runs the operation that is due, or reports why it is refused. Returns false if none is due.
     pub(super) fn run_due(&mut self, evaluation: &Evaluation) -> bool {
-        let Some(operation) = evaluation.due_operation(&self.state.spec) else { return false };
-        let refusal = self.state.plan(&operation.change).and_then(Result::err);
-        let order = Order::from(operation);
-        match refusal {
-            Some(refusal) => self.log_refusal(&order, refusal),
-            None => self.start(order),
+        match self.state.next(&evaluation.goal()) {
+            Some(Next::Do(due)) => self.start(due.order),
+            Some(Next::Blocked(Obstacle::Refused(Some(order), refusal))) => self.log_refusal(&order, refusal),
+            Some(Next::Wait(_) | Next::Blocked(_) | Next::Done) | None => return false,
         }
         true
     }
 
-    /// Without autoscaling, only what a person has requested here is continued: a release, a clone that took long to create,
-    /// and one that had to finish its jobs.
+    /// Without autoscaling, only what a person has requested here is continued: a clone that took long to create, a worker that had to
+    /// finish its jobs, and a release.
     pub(super) fn continue_requested(&mut self, evaluation: &Evaluation) {
-        let ready = unfinished_clones(&evaluation.observation);
-        let is_idle = |id: &DropletId| evaluation.observation.droplet(*id).is_some_and(|it| it.finishing().is_some());
-        let has_drained =
-            ready.iter().any(is_idle) && evaluation.observation.backoff(&self.state.spec.timing).is_none();
-        if self
-            .state
-            .operation
-            .as_ref()
-            .is_some_and(|last| has_drained || last.left_to_cloud().any(|id| ready.contains(&id)))
-        {
-            self.start(Order::requested(Change::Recover));
-        } else if self.inbox.has_requested_release
-            && let Some(plan) = evaluation.plan_requested_release(&self.state.spec)
-        {
-            self.start(Order::requested(plan.change));
+        let (observation, spec) = (&evaluation.observation, &self.state.spec);
+        let finish = self.state.operation.as_ref().map(|last| {
+            let workers = observation.members.iter().filter(|member| member.droplet.finishing().is_some());
+            let workers = workers.filter(|_| observation.backoff(&spec.timing).is_none());
+            Goal::Finish(workers.map(|member| member.droplet.id).chain(last.left_to_cloud()).collect())
+        });
+        let release = self.inbox.has_requested_release.then_some(Goal::Release(None));
+        let due = finish.into_iter().chain(release).find_map(|goal| match self.state.next(&goal)? {
+            Next::Do(due) => evaluation.situation(spec).plan(&due.order).is_ok().then_some(due.order),
+            Next::Wait(_) | Next::Blocked(_) | Next::Done => None,
+        });
+        if let Some(order) = due {
+            self.start(order);
         }
     }
 
