@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future;
 
 use crate::cloud::{Cloud, CloudError, CloudErrorKind, ConsistentCloud, TagSummary};
 use crate::cluster::{
     Backoff, ClusterSpec, Firewall, LoadBalancer, Observation, Presence, ReleaseRecord, Role, SERVING, ScalingRecord,
-    legacy, owning_cluster, plural,
+    elapsed, format_duration, format_time_left, legacy, owning_cluster, plural,
 };
 use crate::observe::{MetricSelection, Observer};
 use crate::policy::Refusal;
@@ -24,9 +25,13 @@ pub enum UndoError {
     #[error("a release is running. Wait for its end, or take it back with `dropscale deploy --undo`")]
     Releasing,
     #[error(
-        "{0} autoscales this cluster. Stop dropscale there first. If it was killed, it counts as running for up to 45 minutes"
+        "{host} was last seen autoscaling this cluster {} ago, and may still do so. Stop dropscale there, and any timer that starts \
+         it. If it has stopped already, wait {}, or run `doctl compute tag delete {}`",
+        format_duration(*ago),
+        format_time_left(Presence::EXPIRY.saturating_sub(*ago)),
+        tags.join(" ")
     )]
-    Scaled(String),
+    Scaled { host: String, ago: Duration, tags: Vec<String> },
     #[error("the cluster has {}. Remove each with `dropscale down`, or pass --keep-clones", plural(*.0, "clone"))]
     Clones(usize),
     #[error("the cluster has changed since its tags were listed. Run the command again")]
@@ -78,7 +83,7 @@ impl TagRemoval {
         if let Some(lock) = observation.lock() {
             return Err(Refusal::in_flight(lock, observation.at).into());
         }
-        check(&observation, keeps_clones)?;
+        check(&observation, spec, keeps_clones)?;
         let (tags, balancers, firewalls) = future::join3(cloud.tags(), cloud.load_balancers(), cloud.firewalls()).await;
         let firewalls = match firewalls {
             Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => None,
@@ -132,7 +137,7 @@ impl TagRemoval {
             lease.acquire().await?;
         }
         let current = observer(cloud.client(), spec).with_writes_of(Arc::clone(cloud)).read().await?;
-        check(&current, true)?;
+        check(&current, spec, true)?;
         let state = |seen: &Observation| {
             (seen.members.iter().map(|it| it.droplet.id).collect::<BTreeSet<_>>(), seen.release.clone())
         };
@@ -165,11 +170,14 @@ fn observer<C: Cloud>(cloud: &Arc<C>, spec: &Arc<ClusterSpec>) -> Observer<C> {
     Observer::new(Arc::clone(cloud), Arc::clone(spec), MetricSelection::default())
 }
 
-fn check(observation: &Observation, keeps_clones: bool) -> Result<(), UndoError> {
+fn check(observation: &Observation, spec: &ClusterSpec, keeps_clones: bool) -> Result<(), UndoError> {
     observation.require_known_tags().map_err(Refusal::from)?;
     let clones = observation.members.iter().filter(|member| member.role == Role::Clone).count();
     if let Some(scaler) = observation.scaled_by() {
-        Err(UndoError::Scaled(scaler.host.clone()))
+        // A single run leaves the same tag as a service. A machine that still scales writes a deleted tag again.
+        let alive = observation.presences.iter().filter(|presence| presence.is_alive(observation.at));
+        let tags = alive.map(|presence| presence.tag(&spec.clone_prefix)).collect();
+        Err(UndoError::Scaled { host: scaler.host.clone(), ago: elapsed(scaler.at, observation.at), tags })
     } else if observation.releasing.is_some() {
         Err(UndoError::Releasing)
     } else if observation.members.iter().any(|member| member.is_unfinished() || member.is_rolling()) {

@@ -67,7 +67,7 @@ fn it_refuses_while_anything_is_running() {
     for (name, tag, reason) in [
         ("base", format!("dropscale:claim:web:{now}:0000000000000001"), "operation"),
         ("base", format!("dropscale:deploying:web:1:{now}"), "a release is running"),
-        ("base", format!("dropscale-seen:web:{now}:on:1:5:bastion"), "bastion autoscales this cluster"),
+        ("base", format!("dropscale-seen:web:{now}:on:1:5:bastion"), "bastion was last seen autoscaling"),
         ("web001", format!("dropscale:draining:{now}:000000000000000100"), "an operation is unfinished"),
         ("base", "dropscale:from-the-future".to_owned(), "dropscale:from-the-future"),
     ] {
@@ -76,6 +76,25 @@ fn it_refuses_while_anything_is_running() {
         let (code, document) = undo(&api, "--keep-clones --yes");
         assert!(code != 0 && document["error"].as_str().unwrap().contains(reason) && api.is_unchanged(), "{document}");
     }
+}
+
+#[test]
+fn after_one_run_of_auto_the_refusal_names_a_way_that_works_now() {
+    let api = cluster(&scenario(0, 0.05));
+    api.tag("base", &format!("dropscale-seen:web:{}:on:1:5:laptop", Timestamp::now().as_second() - 630));
+    let follow_advice = || {
+        let (code, document) = undo(&api, "--yes");
+        let error = document["error"].as_str().unwrap().to_owned();
+        assert!(code == 3 && error.contains("was last seen autoscaling this cluster"), "{error}");
+        let tags = error.split("`doctl compute tag delete ").nth(1).unwrap().split('`').next().unwrap();
+        tags.split(' ').for_each(|tag| api.world.with(|world| world.delete_tag(tag)).unwrap());
+    };
+    // A machine that still scales writes its tag again.
+    for _ in 0..2 {
+        assert_eq!(run(&api.url, &["auto"]).0, 0);
+        follow_advice();
+    }
+    assert_eq!((undo(&api, "--yes").0, tags(&api)), (0, vec!["web".to_owned()]));
 }
 
 #[test]
