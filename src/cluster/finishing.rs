@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{ClusterSpec, DRAIN_FAILED_TAG, Droplet, Member, Observation, OperationTag, Stage, elapsed};
+use super::{ClusterSpec, DRAIN_FAILED_TAG, Droplet, Health, Member, Observation, OperationTag, Stage, elapsed};
 
 /// How long a report that a clone is idle counts. Its workers may have been started again since.
 const IDLE_VALID_FOR: Duration = Duration::from_secs(600);
@@ -55,6 +55,20 @@ impl Member {
 impl Observation {
     pub(crate) fn finishing(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| member.is_finishing())
+    }
+
+    /// Returns the clone that is frozen: it is the only one that did not drain, and it fails `clone.check` while the others pass.
+    /// A second one points to the command, which may stop each worker before it fails.
+    pub(crate) fn frozen_clone(&self, spec: &ClusterSpec) -> Option<&Member> {
+        let mut stuck = self.finishing().filter(|member| self.stuck_drain(member, spec).is_some());
+        let only = stuck.next().filter(|_| stuck.next().is_none())?;
+        let others_pass = self.mass_failure().is_none() && self.serving().any(|other| other.health == Health::Healthy);
+        (others_pass && only.health == Health::Unhealthy && self.may_be_frozen(only, spec)).then_some(only)
+    }
+
+    /// Returns true if the drain command has got no result from a clone. `clone.check` then tells whether the clone is to blame.
+    pub(crate) fn may_be_frozen(&self, member: &Member, spec: &ClusterSpec) -> bool {
+        matches!(self.stuck_drain(member, spec), Some(StuckDrain::Fails | StuckDrain::TimedOut))
     }
 
     /// Returns why a finishing clone will not be removed without help.

@@ -182,7 +182,9 @@ fn check_base_tags(observation: &Observation, spec: &ClusterSpec, policy: &Polic
 fn check_droplet(member: &Member, observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Finding> {
     let droplet = &member.droplet;
     if member.is_finishing() {
-        return check_finishing(member, observation, spec).into_iter().collect();
+        let fails_check = member.health == Health::Unhealthy && observation.may_be_frozen(member, spec);
+        let frozen = fails_check.then(|| Finding::for_droplet(FindingKind::FailsCheck, droplet, false));
+        return check_finishing(member, observation, spec).into_iter().chain(frozen).collect();
     }
     if member.is_unfinished() || member.is_rolling() {
         let kind = if member.is_being_created(observation.at) {

@@ -202,7 +202,11 @@ impl FindingGroup<'_> {
                 "Autoscaling or `dropscale doctor --fix` continues the removal."
             }
             FindingKind::NotDrained(StuckDrain::Fails) => {
-                "Autoscaling removes no other clone meanwhile. `dropscale doctor --fix` shows the error."
+                "Autoscaling removes no other clone meanwhile, unless a single clone is stuck and also fails `clone.check`. \
+                 `dropscale doctor --fix` shows the error."
+            }
+            FindingKind::NotDrained(StuckDrain::TimedOut) => {
+                "Autoscaling removes no other clone meanwhile, unless a single clone is stuck and also fails `clone.check`."
             }
             FindingKind::NotDrained(_) => "Autoscaling removes no other clone meanwhile.",
             FindingKind::ForeignOperationTag { .. } => "dropscale ignores the tag.",

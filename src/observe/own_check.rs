@@ -8,7 +8,7 @@ use futures::stream::{self, StreamExt};
 use super::Observer;
 use super::health::Checked;
 use crate::cloud::Cloud;
-use crate::cluster::{Droplet, Health, Observation, Problem, elapsed};
+use crate::cluster::{Droplet, Health, Member, Observation, Problem, elapsed};
 use crate::hook::{HookCall, HookError};
 
 /// How long one run may take.
@@ -42,7 +42,8 @@ impl<C: Cloud> Observer<C> {
         let (now, hooks) = (observation.at, &self.cloud.hooks());
         let mut previous = std::mem::take(&mut self.health);
         let mut due = Vec::new();
-        for member in observation.members.iter().filter(|member| member.is_in_rotation()) {
+        let is_checked = |member: &&Member| member.is_in_rotation() || observation.may_be_frozen(member, &self.spec);
+        for member in observation.members.iter().filter(is_checked) {
             let (id, last) = (member.droplet.id, previous.remove(&member.droplet.id));
             match last.filter(|last| elapsed(last.at, now) < self.spec.timing.poll / 2) {
                 Some(recent) => drop(self.health.insert(id, recent)),

@@ -329,7 +329,7 @@ impl Refusal {
     pub(crate) fn of_drains(observation: &Observation, spec: &ClusterSpec) -> Option<Self> {
         let stuck = observation.finishing().filter(|member| observation.stuck_drain(member, spec).is_some());
         let droplets: Vec<String> = stuck.map(|member| member.droplet.name.clone()).collect();
-        if droplets.is_empty() {
+        if droplets.is_empty() || observation.frozen_clone(spec).is_some() {
             spec.lacks_drain().then_some(Self::NoDrainCommand)
         } else {
             Some(Self::DrainStuck { droplets })

@@ -158,6 +158,10 @@ impl Rollout<'_> {
             }
             _ => return None,
         };
+        // A frozen clone holds the release up only when nothing else is left to wait for.
+        let frozen = self.observation.frozen_clone(self.spec).filter(|frozen| pending == [frozen.droplet.id]);
+        let refusal =
+            frozen.map(|clone| Refusal::DrainStuck { droplets: vec![clone.droplet.name.clone()] }).or(refusal);
         (!pending.is_empty()).then(|| {
             refusal.map_or(NextStep::Wait(Waiting::Jobs(pending)), |refusal| NextStep::Blocked(refusal.into()))
         })

@@ -2,6 +2,7 @@
 
 pub mod commands;
 mod drain;
+mod frozen;
 mod health;
 mod metrics;
 mod real;

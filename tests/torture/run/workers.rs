@@ -22,6 +22,8 @@ pub struct Queue {
     pub waits: bool,
     /// The programs that fail.
     pub broken: Vec<&'static str>,
+    /// The droplets on which every program fails.
+    pub frozen: Vec<u64>,
     /// What `count` prints.
     pub backlog: String,
     /// When each draining droplet becomes idle.
@@ -76,7 +78,8 @@ impl Workers {
         let id =
             call.variables.iter().find(|(name, _)| *name == "DROPSCALE_DROPLET_ID").map(|(_, id)| id.parse().unwrap());
         let program = call.words[0].as_str();
-        if lock(&self.queue).broken.contains(&program) {
+        let is_frozen = id.is_some_and(|id| lock(&self.queue).frozen.contains(&id));
+        if is_frozen || lock(&self.queue).broken.contains(&program) {
             return exit(255);
         }
         match (program, id) {
