@@ -76,7 +76,7 @@ pub struct Observation {
     pub clone_sizes: Vec<Size>,
     /// How many droplets the account may have, if the token may read that.
     pub droplet_limit: Option<u64>,
-    /// How many of the account's droplets are outside the cluster. Only read at the start of a release.
+    /// How many of the account's droplets are outside the cluster. Only read at the start of a release, and while it has to grow.
     pub other_droplets: Option<usize>,
     /// How many API requests are left this hour.
     pub requests_left: Option<u32>,

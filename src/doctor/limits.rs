@@ -54,7 +54,11 @@ impl LimitFault {
                         "the account may have {limit} droplets, and {others} are outside the cluster, whose maximum is {max}"
                     ),
                 },
-                &format!("The cluster cannot grow beyond {}.", plural(limit.saturating_sub(*others), "droplet")),
+                &if others + facts.observation.count() >= *limit {
+                    format!("The account's limit of {limit} droplets is reached, so the cluster cannot grow.")
+                } else {
+                    format!("The cluster cannot grow beyond {}.", plural(limit - others, "droplet"))
+                },
                 format!(
                     "Request a higher limit at https://cloud.digitalocean.com/account/team/resource_limits, or lower `max` in \
                      [clusters.{cluster}]"

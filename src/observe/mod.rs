@@ -21,6 +21,7 @@ mod job;
 mod load;
 mod measure;
 mod memory;
+mod other_droplets;
 mod own;
 mod own_check;
 mod past;
@@ -85,6 +86,8 @@ pub struct Observer<C> {
     /// Whether the list of droplets may take several requests. At first that is unknown.
     is_large: bool,
     next_legacy_search: Option<Timestamp>,
+    /// When the droplets outside the cluster were counted, and their number if that worked.
+    other_droplets: Option<(Timestamp, Option<usize>)>,
     creation_time: CreationTime,
     schedule: FetchSchedule,
     samples: Samples,
@@ -114,6 +117,7 @@ impl<C: Cloud> Observer<C> {
             base: None,
             is_large: true,
             next_legacy_search: None,
+            other_droplets: None,
             creation_time: CreationTime::default(),
             health: BTreeMap::new(),
             is_health_unknown: false,
@@ -138,6 +142,7 @@ impl<C: Cloud> Observer<C> {
             memory: MemoryTotals::default(),
             is_large: self.is_large,
             next_legacy_search: self.next_legacy_search,
+            other_droplets: None,
             creation_time: self.creation_time,
             health: self.health.clone(),
             is_health_unknown: false,

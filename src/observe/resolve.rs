@@ -72,6 +72,11 @@ impl NameCache {
         Self { images, ..self.clone() }
     }
 
+    /// Reads the account again at the next refresh. Its last values count until that works.
+    pub fn expire_account(&mut self) {
+        self.account = self.account.take().map(|(_, account)| (Timestamp::UNIX_EPOCH, account));
+    }
+
     /// Finds what the configuration names.
     pub async fn resolve(&mut self, cloud: &impl Cloud, spec: &ClusterSpec) -> Result<Resolved, CloudError> {
         let now = cloud.clock().now();

@@ -83,7 +83,7 @@ fn limit(
     let step = policy.max_step.unwrap_or(usize::MAX);
     match wanted {
         ScalingAction::Up => {
-            let (room, _) = policy.room(observation, spec);
+            let (room, _) = policy.room_for_clones(observation, spec);
             desired.min(current + room.min(step))
         }
         ScalingAction::Down => {
@@ -121,8 +121,7 @@ fn recommend(
     };
     let by_load = recommend_by_surge(&by_load, observation, policy).unwrap_or(by_load);
     // Adding a droplet is more urgent than replacing a failing one, unless there is no room.
-    let can_replace = by_load.action != ScalingAction::Up
-        || policy.free_places(observation.highest_clone_price(spec), 0, observation).0 == 0;
+    let can_replace = by_load.action != ScalingAction::Up || policy.room_for_clones(observation, spec).0 == 0;
     match clone_to_replace(observation, spec, policy).filter(|_| can_replace) {
         Some(reason) => Recommendation { action: ScalingAction::Down, desired: current, reason },
         None => by_load,
@@ -338,7 +337,7 @@ fn refusals_up(
             found.push(Refusal::BeingCreated { droplets });
         }
     }
-    let (room, refusal) = policy.room(observation, spec);
+    let (room, refusal) = policy.room_for_clones(observation, spec);
     found.extend((room == 0).then_some(refusal));
     found.extend(observation.require_snapshot(spec).err().map(Refusal::from));
     found.extend(refusals(observation, spec, policy));

@@ -4,10 +4,15 @@ use super::{Policy, Refusal};
 use crate::cluster::{ClusterSpec, MAX_MEMBERS_BY_ID, Membership, Observation, Price};
 
 impl Policy {
-    /// Returns how many droplets can be added, and why not more.
+    /// Returns how many droplets the maximum and the spending limit allow to add, and why not more.
     #[must_use]
     pub fn room(&self, observation: &Observation, spec: &ClusterSpec) -> (usize, Refusal) {
         self.room_for(observation.highest_clone_price(spec), 0, observation)
+    }
+
+    /// Returns how many clones can be added within all limits, and why not more. Decisions and plans must agree on that.
+    pub(crate) fn room_for_clones(&self, observation: &Observation, spec: &ClusterSpec) -> (usize, Refusal) {
+        self.free_places(observation.highest_clone_price(spec), 0, observation)
     }
 
     /// Returns how many droplets of this price can be added if `extra` more than the maximum are allowed, and why not more. The limits of

@@ -249,6 +249,18 @@ mod tests {
     }
 
     #[test]
+    fn the_droplet_limit_of_the_account_is_reported_until_there_is_room() {
+        let state = |minute| {
+            let mut state = cluster(Fixture::new(3).load(0.95));
+            let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
+            (observation.droplet_limit, observation.other_droplets) = (Some(5), Some(if minute < 20 { 2 } else { 1 }));
+            state.decision = Some(crate::policy::decide(observation, &state.spec, &state.policy).into());
+            state
+        };
+        assert_eq!(sent(state), [(5, "cannot_scale"), (24, "recovered")]);
+    }
+
+    #[test]
     fn a_state_that_comes_and_goes_is_reported_once_an_hour() {
         let state = |minute| cluster(Fixture::new(3).max(3).load(if minute % 16 < 8 { 0.95 } else { 0.46 }));
         assert_eq!(sent(state), [(0, "at_maximum"), (12, "recovered")]);

@@ -16,7 +16,7 @@ use crate::findings::{Finding, findings, other_limits};
 use crate::journal::{Journal, JournalWriter};
 use crate::next::{Goal, Situation, decided_change};
 use crate::observe::{MetricSelection, Observer, Samples};
-use crate::policy::{Decision, ForecastMode, Policy, ScalingMode, decide};
+use crate::policy::{Decision, ForecastMode, Policy, ScalingAction, ScalingMode, decide};
 use crate::scaling::{
     Change, Nonces, Operation, OperationState, Order, Reporter, delete_tags, expired_tags, has_recent_unused_tags,
     unused_tags,
@@ -167,10 +167,15 @@ impl<C: Cloud> Controller<C> {
         }
         observation.live = self.live.take();
         let policy = Arc::new(self.policy.in_force(&observation));
+        let mut decision = decide(&observation, &self.spec, &policy);
+        if decision.wanted == ScalingAction::Up && policy.room(&observation, &self.spec).0 > 0 {
+            Box::pin(self.observer.count_other_droplets(&mut observation)).await;
+            decision = decide(&observation, &self.spec, &policy);
+        }
         let mut findings = findings(&observation, &self.spec, &policy);
         findings.extend(other_limits(&observation, &self.policy));
         Ok(Evaluation {
-            decision: Arc::new(decide(&observation, &self.spec, &policy)),
+            decision: Arc::new(decision),
             findings: Arc::new(findings),
             observation: Arc::new(observation),
             policy,

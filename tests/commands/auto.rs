@@ -181,3 +181,25 @@ fn a_limit_that_is_not_named_follows_the_schedule() {
     let shown = limits(&[]);
     assert!(shown.starts_with("min 1, max 200") && shown.contains("min 4, max 200"), "{shown}");
 }
+
+#[test]
+fn every_command_says_that_the_droplet_limit_of_the_account_is_reached() {
+    for others in [0, 2] {
+        let mut full = scenario(1, 0.9);
+        (full.others.droplets, full.account.droplet_limit) = (others, 2 + others as usize);
+        let (api, home) = (Api::of(&full), tempfile::tempdir().unwrap());
+        let reached = format!("the account's limit of {} droplets is reached", 2 + others);
+        for line in ["status", "auto --dry-run", "auto"] {
+            let (code, document, _) = quick(&api, &line.split(' ').collect::<Vec<_>>());
+            let status = document.get("status").unwrap_or(&document);
+            assert_eq!((code, &status["scaleUp"]), (0, &json!(false)), "{line}: {document}");
+            assert_eq!(status["decision"]["stopped_by"][0]["reason"], "droplet_limit", "{line}: {document}");
+        }
+        for (line, code) in [("status", 0), ("auto", 0), ("doctor", 1), ("up --yes", 3)] {
+            let output = program(home.path(), &api.url, &["--output", "text"]).args(line.split(' ')).output().unwrap();
+            let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap().to_lowercase();
+            assert!(output.status.code() == Some(code) && text.contains(&reached), "{line}: {text}");
+        }
+        assert_eq!(api.tags("base", "dropscale:backoff:"), [""; 0], "nothing was tried");
+    }
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use dropscale::cluster::{Estimate, LoadSample, Metric, Observation};
+use dropscale::cluster::{Estimate, LoadBalancer, LoadSample, Membership, Metric, Observation};
 use dropscale::policy::target::LOOKBACK_STEPS;
 use dropscale::policy::{Decision, Policy, ScalingAction, ScalingMode, decide};
 use proptest::prelude::*;
@@ -37,7 +37,9 @@ fn cluster(steps: &[(f64, f64)]) -> Observation {
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a handful of droplets")]
 pub fn with_history(history: Vec<LoadSample>) -> Observation {
     let count = history.last().unwrap().serving as usize;
-    Observation { history, ..loads(&vec![0.5; count]) }
+    // A load balancer lists only ten droplets by ID.
+    let load_balancer = Some(LoadBalancer::example(Membership::ByTag("web".to_owned())));
+    Observation { history, load_balancer, ..loads(&vec![0.5; count]) }
 }
 
 fn decide_with(observation: &Observation, policy: &Policy) -> Decision {

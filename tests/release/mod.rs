@@ -7,7 +7,7 @@ pub mod driver;
 mod faults;
 mod going_back;
 mod haproxy;
-mod large;
+pub mod large;
 mod late;
 mod real_requests;
 mod requests;

@@ -1,11 +1,14 @@
-//! Limits that a person sets for a while.
+//! Limits that a person sets for a while, and that of the account.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::TemporaryLimits;
 use dropscale::findings::Finding;
-use dropscale::scaling::{Change, Operation, Outcome};
+use dropscale::scaling::{Change, Operation, Outcome, Refusal};
+use dropscale::simulator::World;
+use tokio::time::sleep;
 
 use super::bench::Bench;
 
@@ -74,4 +77,26 @@ async fn an_earlier_release_changes_nothing_while_limits_apply() {
     assert!(matches!(&refused, Outcome::Refused(text) if text.contains("newer version")), "{refused:?}");
     controller.run(operation(None), Arc::new(|_| {}), std::future::pending()).await;
     assert!(matches!(up().await, Outcome::Done(_)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_service_scales_up_soon_after_the_account_has_room_again() {
+    let make_room: [fn(&mut World); 2] = [
+        |world| world.set_droplet_limit(4),
+        |world| {
+            let other = world.droplets().find(|droplet| !droplet.name.starts_with("web")).unwrap().id;
+            world.delete_by_hand(other);
+        },
+    ];
+    for make_room in make_room {
+        let mut bench = Bench::new("account.droplet_limit = 3\nothers.droplets = 1");
+        bench.configure().min = 4;
+        let service = crate::release::large::worker(&bench, true);
+        let refusals = || service.state.borrow().clusters[0].decision.as_ref().unwrap().blocked_by.clone();
+        sleep(Duration::from_secs(300)).await;
+        assert_eq!((refusals(), bench.creates()), (vec![Refusal::DropletLimit { limit: 3 }], 0));
+        bench.world.with(make_room);
+        sleep(Duration::from_secs(180)).await;
+        assert_eq!((bench.count(), bench.creates()), (3, 1));
+    }
 }
