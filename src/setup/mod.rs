@@ -4,6 +4,7 @@
 //! Nothing is remembered between runs. An interrupted run can be repeated because each one starts from what exists.
 
 mod builder;
+mod ceiling;
 mod inventory;
 mod names;
 mod proposal;
@@ -12,6 +13,7 @@ mod steps;
 mod undo;
 
 pub use builder::{Builder, Cluster, SetupError};
+pub(crate) use ceiling::Ceiling;
 pub use inventory::{Configured, Inventory};
 pub(crate) use names::unused as unused_name;
 pub use proposal::{Candidate, Proposal, ProposalError, Wanted, Wishes, propose};

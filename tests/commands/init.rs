@@ -75,6 +75,30 @@ fn one_command_turns_a_droplet_into_a_cluster_that_can_be_scaled() {
 }
 
 #[test]
+fn the_maximum_fits_the_account_and_the_load_balancer() {
+    for (settings, max) in [
+        (format!("{PLAIN}\naccount.droplet_limit = 3"), 3),
+        (format!("{PLAIN}\naccount.droplet_limit = 5\nothers.droplets = 3"), 2),
+        ("cluster = { base = 'web-1', clones = 5 }".to_owned(), 10),
+    ] {
+        let (api, home) = (account(&settings), Home::new());
+        let (code, _, err) = home.run(&api, &["init", "--yes", "--droplet", "web-1"]);
+        assert!(code == 0 && err.contains(&format!("the proposed maximum is only {max}")), "{settings}: {err}");
+        assert_eq!(parse_str(&read(&home.config()), "test").unwrap().cluster().policy.max, max);
+        let (code, document, _) = home.run(&api, &["doctor"]);
+        assert_eq!((code, &document["checks"]), (0, &json!([])), "{settings}");
+    }
+}
+
+#[test]
+fn a_chosen_maximum_that_the_account_does_not_allow_stays_with_a_warning() {
+    let (api, home) = (account(&format!("{PLAIN}\naccount.droplet_limit = 3")), Home::new());
+    let (code, _, err) = home.run(&api, &["init", "--yes", "--max", "8"]);
+    assert!(code == 0 && err.contains("cannot grow beyond 3 droplets"), "{err}");
+    assert!(read(&home.config()).contains("max = 8"));
+}
+
+#[test]
 fn nothing_is_created_in_a_dry_run_or_without_confirmation() {
     let (api, home) = (account(PLAIN), Home::new());
     let (code, document, _) = home.run(&api, &["init", "--dry-run"]);

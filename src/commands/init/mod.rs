@@ -33,7 +33,9 @@ use crate::program::json::planned;
 use crate::program::options::{Global, OutputFormat};
 use crate::program::settle::settle;
 use crate::program::signals::Signals;
-use crate::setup::{Builder, Cluster, Configured, Inventory, Proposal, ProposalError, SetupError, SetupStep, Wanted};
+use crate::setup::{
+    Builder, Ceiling, Cluster, Configured, Inventory, Proposal, ProposalError, SetupError, SetupStep, Wanted,
+};
 
 /// A metrics agent that works has sent something within this time.
 const METRICS_WINDOW: Duration = Duration::from_secs(900);
@@ -146,7 +148,9 @@ pub async fn run(
     }
     check_power(&proposal.base)?;
     choices.ask_port(&mut proposal, console)?;
-    let max = choices.max(&proposal, console)?;
+    // The token may not read the account.
+    let droplet_limit = client.account().await.ok().and_then(|account| account.droplet_limit);
+    let max = choices.max(&proposal, Ceiling::find(&proposal, &inventory, droplet_limit), console)?;
     let has_agent = has_metrics(&client, &proposal.base).await?;
     // A mistake must be found before anything is created.
     let mut cluster = choices.new_cluster(&proposal, &inventory, max);

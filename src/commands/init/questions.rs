@@ -4,13 +4,13 @@ use std::fmt::Display;
 
 use super::InitArgs;
 use crate::cloud::SshKey;
-use crate::cluster::Image;
+use crate::cluster::{Image, plural};
 use crate::config::{self, ClusterConfig, Environment, Flags, NewCluster};
 use crate::policy::Policy;
 use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::options::Global;
-use crate::setup::{Candidate, Configured, Inventory, Proposal, ProposalError, Wanted, Wishes, propose};
+use crate::setup::{Candidate, Ceiling, Configured, Inventory, Proposal, ProposalError, Wanted, Wishes, propose};
 use crate::suggest::nearest;
 
 /// The choices so far.
@@ -131,19 +131,27 @@ impl Choices {
         Ok(())
     }
 
-    /// Returns the maximum number of droplets.
-    pub fn max(&self, proposal: &Proposal, console: Console) -> Result<usize, Failure> {
-        let default = Policy::default().max.max((proposal.others.len() + 1) * 2);
-        match self.max {
-            Some(max) => Ok(max),
+    /// Returns the maximum number of droplets. The proposed one is within the ceiling, and a larger choice gets a warning.
+    pub fn max(&self, proposal: &Proposal, ceiling: Option<Ceiling>, console: Console) -> Result<usize, Failure> {
+        let mut default = Policy::default().max.max((proposal.others.len() + 1) * 2);
+        if let Some(ceiling) = ceiling.filter(|ceiling| self.max.is_none() && ceiling.droplets < default) {
+            default = ceiling.droplets;
+            console.warn(&format!("the proposed maximum is only {default}, because {}", ceiling.cause));
+        }
+        let max = match self.max {
+            Some(max) => max,
             None if self.can_ask(console) => {
                 let price =
                     proposal.base.size.price.map_or_else(String::new, |p| format!(", at ${:.2}/mo each", p.monthly));
                 console.note(&format!("Autoscaling never runs more droplets than the maximum{price}."));
-                ask_number("Maximum number of droplets", default, 1..=1000, console)
+                ask_number("Maximum number of droplets", default, 1..=1000, console)?
             }
-            None => Ok(default),
+            None => default,
+        };
+        if let Some(Ceiling { droplets, cause }) = ceiling.filter(|ceiling| ceiling.droplets < max) {
+            console.warn(&format!("the cluster cannot grow beyond {}, because {cause}", plural(droplets, "droplet")));
         }
+        Ok(max)
     }
 
     /// Returns the configuration of the cluster. One that `scale.go` managed keeps its thresholds and its cooldown.
