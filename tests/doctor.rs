@@ -291,9 +291,22 @@ fn a_cluster_is_set_up_by_following_the_solutions() {
 }
 
 #[test]
-fn a_deleted_base_droplet_is_named_with_another_one() {
+fn following_the_advice_for_a_deleted_base_droplet_leaves_no_problem() {
     let api = Api::of(&scenario(""));
     let base = api.id("web-base");
     api.world.with(|world| world.delete_by_hand(base));
-    assert_only(&api, SOUND, 1, "no base droplet \"web-base\"", "Set `base_droplet = \"web00");
+    assert_only(&api, SOUND, 1, "no base droplet \"web-base\"", "web001");
+    let (_, found) = doctor(&api, SOUND);
+    let setting = found[0]["solution"].as_str().unwrap().split('`').nth(1).unwrap();
+    assert_eq!(doctor(&api, &format!("{SOUND}\n{setting}")), (0, Vec::new()), "{setting}");
+}
+
+#[test]
+fn a_clone_that_is_leaving_or_off_is_not_proposed_as_the_base_droplet() {
+    let api = Api::of(&scenario("cluster = { clones = 3 }"));
+    let (base, off) = (api.id("web-base"), api.id("web002"));
+    api.tag("web001", "dropscale:draining:1000000000:00000000deadbeef");
+    api.world.with(|world| (world.delete_by_hand(base), world.power_off(off)));
+    let (_, found) = doctor(&api, SOUND);
+    assert!(found[0]["solution"].as_str().unwrap().contains("web003"), "{found:#?}");
 }

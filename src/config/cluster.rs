@@ -330,8 +330,8 @@ fn check_spec(input: &mut Input<'_>, spec: &ClusterSpec) {
     }
     if !clone_prefix.is_empty() && clone_number(clone_prefix, base_droplet).is_some() {
         input.warnings.push(format!(
-            "cluster {name:?}: the base droplet {base_droplet:?} is named like a clone. It is never removed, but a different \
-             clone_prefix avoids confusion"
+            "cluster {name:?}: the base droplet {base_droplet:?} is named like a clone. It is never removed. To avoid confusion, \
+             set base_droplet to its ID"
         ));
     }
 }

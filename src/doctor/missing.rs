@@ -1,7 +1,7 @@
 //! Solutions for names in the configuration that match nothing, found in the rest of the account.
 
 use super::{Facts, load_balancer, snapshot};
-use crate::cluster::{Droplet, Problem, Role, is_reserved_tag};
+use crate::cluster::{Droplet, Problem, Role, clone_number, is_reserved_tag};
 use crate::suggest::nearest;
 
 /// Returns a better solution than the problem itself knows.
@@ -36,11 +36,22 @@ fn choose_tag(base: &Droplet, facts: &Facts<'_>) -> String {
     }
 }
 
-/// Suggests a droplet as the base: one with a similar name, or else one that is not a clone.
+/// Suggests a droplet as the base: a guest with a similar name, or else one that is in service and, if possible, not a clone.
 fn choose_base(name: &str, facts: &Facts<'_>) -> String {
-    let members = &facts.observation.members;
-    let similar = nearest(name, members.iter().map(|member| member.droplet.name.as_str()));
-    let other = members.iter().find(|member| member.role == Role::Guest).or(members.first());
-    let base = similar.or(other.map(|member| member.droplet.name.as_str())).unwrap_or("NAME");
-    format!("Set `base_droplet = \"{base}\"` in [clusters.{}]", facts.spec.name)
+    let (members, spec) = (&facts.observation.members, facts.spec);
+    let guests = members.iter().filter(|member| member.role == Role::Guest);
+    let similar = nearest(name, guests.map(|member| member.droplet.name.as_str()));
+    let best = members.iter().min_by_key(|member| {
+        let is_similar = similar == Some(&member.droplet.name);
+        (!is_similar, !member.stage().is_settled(), !member.serves(), member.role != Role::Guest)
+    });
+    let set = |base: &str| format!("Set `base_droplet = \"{base}\"` in [clusters.{}]", spec.name);
+    match best.map(|member| &member.droplet) {
+        // The configuration warns of a name that looks like a clone's.
+        Some(base) if clone_number(&spec.clone_prefix, &base.name).is_some() => {
+            format!("{}. That is the ID of {}", set(&base.id.to_string()), base.name)
+        }
+        Some(base) => set(&base.name),
+        None => set("NAME"),
+    }
 }
