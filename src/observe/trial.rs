@@ -20,6 +20,9 @@ use crate::release::{JUDGED_STEPS, Rollout};
 /// The baseline has this many steps.
 const STEPS_BEFORE: u32 = 180;
 
+/// A sample has arrived after this many steps.
+const LATEST_SAMPLE_STEPS: u32 = 3;
+
 /// The CPU usage of this many droplets stands for all.
 const CPU_SAMPLE: usize = 3;
 
@@ -136,7 +139,10 @@ impl TrialReader {
             Some((_, known)) => (known, None),
             None => read_timed_responses(cloud, observation, earlier, step).await?,
         };
-        let is_complete = earlier_error.is_none() && elapsed(started_at, observation.at) > step;
+        // The last samples arrive late. Without requests, they never do.
+        let has_last = before.last().is_some_and(|sample| elapsed(sample.at, started_at) < step);
+        let wait = if has_last { step } else { step * LATEST_SAMPLE_STEPS };
+        let is_complete = earlier_error.is_none() && elapsed(started_at, observation.at) > wait;
         self.baseline = is_complete.then(|| (started_at, before.clone()));
         let times_error = recent_error.or(earlier_error);
         if times_error.is_some() {
@@ -150,7 +156,8 @@ impl TrialReader {
         };
         let first_at = new.iter().filter_map(|droplet| Some(passed(droplet).first()?.at)).min();
         let since = between.split_off(between.partition_point(|step| first_at.is_none_or(|first| step.at < first)));
-        let (earlier, now) = (Responses::sum(last(&before, 5)), Responses::sum(last(&since, 3)));
+        let latest = [last(&before, 3), &between].concat();
+        let (earlier, now) = (Responses::sum(last(&latest, 3)), Responses::sum(last(&since, 3)));
         let trial = Trial {
             passed_checks: observation.replacements().map(|new| (new.droplet.id, passed(&new.droplet).len())).collect(),
             joined_at: observation.replacements().filter_map(|new| Some(passed(&new.droplet).first()?.at)).max(),

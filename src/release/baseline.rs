@@ -2,6 +2,7 @@
 //! change is attributed to the new ones according to their share of the traffic.
 
 use super::Rollout;
+use super::verdict::CHECKS;
 use crate::cluster::{ReleaseFailure, ReleaseKind, ReleaseRecord, Responses, Role, Trial, last, quantile};
 use crate::policy::ReleasePolicy;
 
@@ -35,21 +36,27 @@ struct EarlierSamples {
     calm: Vec<Responses>,
     /// The last ones before the new version served.
     latest: Vec<Responses>,
+    /// The last ones since then.
+    now: Vec<Responses>,
+    /// The share of the traffic that the old droplets get.
+    old_share: f64,
 }
 
 impl EarlierSamples {
-    fn new(trial: &Trial, rollout: &Rollout<'_>) -> Self {
+    fn new(trial: &Trial, rollout: &Rollout<'_>, old_share: f64) -> Self {
         let was_tried = |step: &Responses, [record, next]: [&ReleaseRecord; 2]| {
             let is_bad = record.has_failed() || record.kind != ReleaseKind::Release || next.kind == ReleaseKind::Cancel;
             is_bad && (record.at..=record.ended_at().unwrap_or(next.at)).contains(&step.at)
         };
         let records = &rollout.observation.release_records;
         let is_calm = |step: &Responses| !records.windows(2).any(|pair| was_tried(step, [&pair[0], &pair[1]]));
-        let latest = [last(&trial.before, 2), last(&trial.between, 1)].concat();
-        Self { calm: trial.before.iter().copied().filter(is_calm).collect(), latest }
+        let mut all = [&trial.before[..], &trial.between].concat();
+        all.dedup_by_key(|step| step.at);
+        let (latest, now) = (last(&all, CHECKS).to_vec(), last(&trial.since, CHECKS).to_vec());
+        Self { calm: all.into_iter().filter(is_calm).collect(), latest, now, old_share }
     }
 
-    /// Medians ignore a past incident. One that lasts until the release sets the level.
+    /// Medians ignore a past incident. One that lasts until the new version serves sets the level.
     fn usual(&self, value: fn(&Responses) -> Option<f64>, chance: impl Fn(f64) -> f64) -> Option<UsualValue> {
         let values: Vec<f64> = self.calm.iter().filter_map(value).collect();
         let levels =
@@ -60,7 +67,17 @@ impl EarlierSamples {
         let spread = quantile(values.iter().map(|value| (value - median).abs()), 50).unwrap_or(0.0) * 1.48;
         let jumps = quantile(values.windows(2).map(|pair| (pair[1] - pair[0]).abs()), 75).unwrap_or(0.0) * 0.62;
         let variation = (spread.max(jumps).powi(2) - (2.0 * chance(median)).powi(2)).max(0.0).sqrt();
-        Some(UsualValue { level, variation })
+        let usual = median + DEVIATIONS * (variation + chance(median));
+        let incident = self.incident(last(&values, 2), usual, value);
+        Some(UsualValue { level: incident.map_or(level, |incident| incident.max(level)), variation })
+    }
+
+    /// Returns the level of an incident that began minutes before the new version served, as long as the old droplets seem to have it.
+    /// The first of the two samples may show only a part of it. One alone does not count: the health check may be reported late.
+    fn incident(&self, values: &[f64], usual: f64, value: fn(&Responses) -> Option<f64>) -> Option<f64> {
+        let &[first, second] = values else { return None };
+        let (level, now) = (first.max(second), quantile(self.now.iter().filter_map(value), 50)?);
+        (first.min(second) > usual && now >= level * self.old_share / 2.0).then_some(level)
     }
 }
 
@@ -84,13 +101,15 @@ pub(super) struct Baseline<'a> {
 
 impl<'a> Baseline<'a> {
     pub fn new(trial: &Trial, rollout: &Rollout<'a>) -> Self {
-        let (samples, serving) = (EarlierSamples::new(trial, rollout), || rollout.observation.serving());
-        let requests = quantile(samples.calm.iter().map(|step| step.all), 50).unwrap_or(1.0);
+        let serving = || rollout.observation.serving();
         let new = serving().filter(|member| member.role == Role::Clone && rollout.has_target(member)).count();
+        let share = new.max(1) as f64 / serving().count().max(1) as f64;
+        let samples = EarlierSamples::new(trial, rollout, 1.0 - share);
+        let requests = quantile(samples.calm.iter().map(|step| step.all), 50).unwrap_or(1.0);
         Self {
             limits: &rollout.policy.release,
             is_trial: rollout.is_trial(),
-            share: new.max(1) as f64 / serving().count().max(1) as f64,
+            share,
             errors: samples.usual(|step| Some(step.error_share()), |share| chance(share, requests)),
             client_errors: samples.usual(|step| Some(step.client_errors / step.all), |share| chance(share, requests)),
             p95_ms: samples.usual(|step| step.p95_ms, |_| 0.0),

@@ -27,18 +27,22 @@ pub enum Case {
     /// The errors of all droplets wander between 0 and 8%, by at most this much in a sample.
     Wandering(f64),
     Outage,
+    /// All droplets have had 2% errors for three to ten minutes when the release starts. The new ones have this share more.
+    Incident(f64),
     Scanner,
     Doubling,
 }
 
-pub const CASES: [Case; 9] = [
+pub const CASES: [Case; 11] = [
     Case::Errors(0.05),
+    Case::Incident(0.15),
     Case::TenTimesSlower,
     Case::NotFound,
     Case::Good,
     Case::Wandering(0.01),
     Case::Wandering(0.04),
     Case::Outage,
+    Case::Incident(0.0),
     Case::Scanner,
     Case::Doubling,
 ];
@@ -49,7 +53,7 @@ struct Model {
     image: u64,
     requests_per_second: f64,
     background: f64,
-    /// When the outage, the scanner or the doubling starts, in seconds.
+    /// When the outage, the incident, the scanner or the doubling starts, in seconds.
     event_s: f64,
     /// The requests of the scanner, relative to the others.
     scanner: f64,
@@ -97,6 +101,7 @@ impl Model {
                 self.background = 0.08 - (0.08 - (failing + step * (self.rng.f64() * 2.0 - 1.0)).abs()).abs();
             }
             Case::Outage => failing += started - ((after_s - 60.0) / STEP_S).clamp(0.0, 1.0),
+            Case::Incident(errors) => failing += started * 0.02 + share * errors,
             Case::Scanner => scanned = started * self.scanner,
             Case::Doubling => load += started,
         }
@@ -124,7 +129,8 @@ pub fn is_right(case: Case, droplets: u32, seed: u64) -> bool {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     match (case, runtime.block_on(release(case, droplets, seed))) {
         (Case::Errors(_), (verdict, replaced)) => matches!(verdict, Verdict::Fails(_)) && replaced == 0,
-        (Case::TenTimesSlower | Case::NotFound, (verdict, replaced)) => {
+        (Case::Incident(0.0), (verdict, _)) => matches!(verdict, Verdict::Works { before: Some(0.01..), .. }),
+        (Case::TenTimesSlower | Case::NotFound | Case::Incident(_), (verdict, replaced)) => {
             matches!(verdict, Verdict::Fails(_)) && replaced * 2 < droplets as usize
         }
         (_, (verdict, _)) => matches!(verdict, Verdict::Works { .. }),
@@ -144,17 +150,12 @@ async fn release(case: Case, droplets: u32, seed: u64) -> (Verdict, usize) {
     let image = world.with(|world| world.add_built_image("new", Flaw::None));
     let background = if matches!(case, Case::Wandering(_)) { rng.f64() * 0.08 } else { 0.001 };
     let (event_s, scanner) = (f64::from(BEFORE_S + rng.u32(60..600)), rng.f64());
-    let mut model = Model {
-        case,
-        rng: rng.fork(),
-        image,
-        requests_per_second: f64::from(droplets * 5),
-        background,
-        event_s,
-        scanner,
-    };
+    let (forked, start_s) = (rng.fork(), BEFORE_S + rng.u32(0..120));
+    let event_s = if let Case::Incident(_) = case { f64::from(start_s - rng.u32(180..600)) } else { event_s };
+    let mut model =
+        Model { case, rng: forked, image, requests_per_second: f64::from(droplets * 5), background, event_s, scanner };
     world.with(|world| world.measure_traffic(move |world| model.sample(world)));
-    tokio::time::sleep(Duration::from_secs((BEFORE_S + rng.u32(0..120)).into())).await;
+    tokio::time::sleep(Duration::from_secs(start_s.into())).await;
     let (spec, policy, count) =
         (Arc::new(scenario.cluster_spec()), Policy { max: 50, ..Policy::default() }, AtomicU64::new(1));
     let nonces = Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed)));

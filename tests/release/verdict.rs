@@ -60,6 +60,42 @@ async fn neither_a_wild_past_nor_more_traffic_excuses_a_version_that_always_fail
 }
 
 #[tokio::test(start_paused = true)]
+async fn errors_that_start_while_the_new_droplet_boots_are_not_its_fault() {
+    for (new, words) in
+        [(0.0, "no more errors than before (2.3%)"), (0.15, "of all responses are server errors, 2.3% before")]
+    {
+        let bench = cluster(2, "boot.time = '75s'");
+        answer(&bench, 400.0, |_, _| 0.0);
+        sleep(MINUTE * 10).await;
+        let start_errors = async {
+            sleep(MINUTE).await;
+            answer(&bench, 400.0, move |image, _| 0.023 + if image == "a" { new } else { 0.0 });
+        };
+        let story = tokio::join!(bench.deploy("a"), start_errors).0.says(words);
+        assert_eq!(story.result.is_ok(), new == 0.0, "{story:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_short_outage_before_the_trial_excuses_no_bad_version() {
+    // One of these outages is in the last two samples before the new droplet serves.
+    for seconds in (50..130).step_by(5) {
+        let bench = cluster(2, "boot.time = '75s'");
+        let usual = |image: &str, _: &World| if image == "a" { 0.1 } else { 0.0 };
+        answer(&bench, 400.0, usual);
+        sleep(MINUTE * 3).await;
+        let outage = async {
+            sleep(MINUTE / 60 * seconds).await;
+            answer(&bench, 400.0, |_, _| 0.5);
+            sleep(MINUTE / 3).await;
+            answer(&bench, 400.0, usual);
+        };
+        let story = tokio::join!(bench.deploy("a"), outage).0;
+        assert!(story.result.is_err(), "{seconds}: {story:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn droplets_that_the_simulated_past_has_removed_leave_no_errors() {
     let bench = Bench::new("cluster.requests_per_droplet = 5.0\nhistory = '0s'\nmetrics.past = '1h'");
     let responses = bench.controller().read_for_release().await.unwrap().responses.unwrap();
