@@ -43,11 +43,6 @@ impl Intent {
             Self::RemoveIdle => None,
         }
     }
-
-    /// Returns true if it continues what earlier operations have started.
-    pub fn is_recovery(&self) -> bool {
-        matches!(self, Self::Change(Change::Recover) | Self::RemoveIdle)
-    }
 }
 
 /// An operation to run.

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 
 use super::result::{Done, DropletResult, HOW_TO_FINISH, Stop, summarize};
-use super::run::{Reader, Reporter, Run, lock};
+use super::run::{BackoffScope, Reader, Reporter, Run, lock};
 use super::{CloneProgress, Operation, OperationKind, OperationState, Order};
 use crate::cloud::Cloud;
 use crate::cluster::{Backoff, ClusterSpec, FailureClass, Nonce};
@@ -60,7 +60,7 @@ impl<C: Cloud> Scaler<C> {
         let (running, ended) = oneshot::channel();
         let work = async move {
             let _running = running;
-            let results = self.unless_stopped(run.work()).await;
+            let results = self.unless_stopped(Box::pin(run.work())).await;
             let results = results.unwrap_or_else(|| Err(interrupted(run.order.kind())));
             let results = results.unwrap_or_else(|stop| vec![Err(stop)]);
             self.unless_stopped(conclude(run, &results)).await;
@@ -95,6 +95,7 @@ impl<C: Cloud> Scaler<C> {
             cloud,
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),
+            terms: order.terms(),
             order,
             nonce,
             health_checks: AsyncMutex::default(),
@@ -144,17 +145,18 @@ fn interrupted(kind: &OperationKind) -> Stop {
 
 /// Writes a backoff after a failure, and deletes it after a success. A release has its own, so that it never delays scaling.
 async fn update_backoff<C: Cloud>(run: &Run<C>, results: &[DropletResult]) {
+    let is_own = run.terms.backoff == BackoffScope::Release;
     let failure = results.iter().find_map(|result| match result {
         Err(Stop::Failed { class, .. }) => Some(*class),
         // The same step may be chosen again, and must not be refused in silence for ever.
-        Err(Stop::Refused(Refusal::NotRemovable { .. })) if run.is_release() => Some(FailureClass::Changed),
+        Err(Stop::Refused(Refusal::NotRemovable { .. })) if is_own => Some(FailureClass::Changed),
         _ => None,
     });
     let has_succeeded = results.iter().any(|result| result.as_ref().is_ok_and(Done::is_complete));
     let (prefix, has_succeeded, failure) = match run.release_result.get() {
         Some(failure) => (run.spec.release_prefix(), failure.is_none(), *failure),
         // A droplet that has started can still fail, so that is no success yet.
-        None if run.is_release() => (run.spec.release_prefix(), false, failure),
+        None if is_own => (run.spec.release_prefix(), false, failure),
         None => (run.spec.clone_prefix.clone(), has_succeeded, failure),
     };
     if has_succeeded {

@@ -3,15 +3,16 @@
 
 use crate::cloud::{ApiRequest, Cloud};
 use crate::cluster::{
-    ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member, Membership, Observation,
-    PROTECT_TAG, RETIRED_TAG, ROLLING_TAG, plural, short_list,
+    ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member, Membership, PROTECT_TAG,
+    RETIRED_TAG, plural, short_list,
 };
 use crate::findings::attach_command;
 use crate::policy::{NotChanged, Refusal, ScalingAction};
+use crate::scaling::droplet::balancer::HealthResults;
+use crate::scaling::droplet::outside;
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
-use crate::scaling::result::{Achievement, Done, DropletResult, Stop};
+use crate::scaling::result::{DropletResult, Stop};
 use crate::scaling::run::Run;
-use crate::scaling::work::DropletWork;
 use crate::scaling::{Change, OperationKind, Phase, Plan};
 
 impl OperationKind {
@@ -29,8 +30,6 @@ impl OperationKind {
         request: |droplet| droplet.map(Change::Attach),
     };
 }
-
-const ATTACHED: Achievement = Achievement::new(["gets requests again", "get requests again"]);
 
 /// Plans to put this droplet back.
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
@@ -96,44 +95,11 @@ fn requests(droplet: &Droplet, balancer: &LoadBalancer, spec: &ClusterSpec) -> V
 impl<C: Cloud> Run<C> {
     /// Puts the planned droplets back.
     pub async fn attach(&self) -> Result<Vec<DropletResult>, Stop> {
-        let (observation, planned) = self.start().lock_cluster().await?;
+        let (observation, planned) = self.lock_cluster().await?;
         let observation = &*observation;
-        let all = self
-            .work_on_planned(&planned, observation)
-            .into_iter()
-            .map(|(work, member)| async move { work.end(work.put_back(observation, member).await) });
+        let all = self.work_on_planned(&planned, observation).into_iter().map(|(work, member)| async move {
+            work.end(outside::put_back(&work, observation, member, HealthResults::Any).await)
+        });
         Ok(futures::future::join_all(all).await)
-    }
-}
-
-impl<C: Cloud> DropletWork<'_, C> {
-    pub async fn put_back(&self, observation: &Observation, member: &Member) -> DropletResult {
-        let (droplet, spec) = (&member.droplet, &self.run.spec);
-        let balancer = observation.require_load_balancer(spec).map_err(Refusal::from)?;
-        self.enter(Phase::Attach);
-        if !droplet.has_tag(&spec.tag) {
-            self.tag(&spec.tag, droplet.id).await?;
-        }
-        self.attach(balancer, droplet).await?;
-        self.enter(Phase::Cleanup);
-        if droplet.has_tag(DETACHED_TAG) {
-            self.unprotect(droplet.id).await?;
-        }
-        for tag in [RETIRED_TAG, ROLLING_TAG] {
-            if droplet.has_tag(tag) {
-                self.change(|| self.run.cloud.untag_droplet(tag, droplet.id)).await?;
-            }
-        }
-        self.enter(Phase::Health);
-        let remark = self.wait_for_health(balancer, droplet, observation).await?;
-        Ok(Done::new(&droplet.name, ATTACHED).and(remark))
-    }
-
-    /// Ends the protection of a clone that was taken out.
-    pub async fn unprotect(&self, id: DropletId) -> Result<(), Stop> {
-        for tag in [PROTECT_TAG, DETACHED_TAG] {
-            self.change(|| self.run.cloud.untag_droplet(tag, id)).await?;
-        }
-        Ok(())
     }
 }

@@ -11,7 +11,7 @@ use crate::release::{
 use crate::scaling::plan::{PlanContext, UPGRADE_OTHERS, format_price};
 use crate::scaling::result::{Done, DropletResult, Stop};
 use crate::scaling::run::Run;
-use crate::scaling::{Change, OperationKind, Phase, Plan, host_name};
+use crate::scaling::{Change, OperationKind, Phase, Plan, host_name, release_tags};
 
 impl OperationKind {
     /// Starts a release, or takes it back.
@@ -182,7 +182,7 @@ impl<C: Cloud> Run<C> {
             let record = ReleaseRecord { host, ..rollout.record.clone() };
             // Earlier versions of dropscale must stop before they see clones of another version.
             work.tag(&deploying_tag(&self.spec.clone_prefix, record.id, record.at), base.droplet.id).await?;
-            let number = work.write_release(rollout.release, &record, observation).await?;
+            let number = release_tags::write_release(work, rollout.release, &record, observation).await?;
             // In an outdated list, the release would seem to have ended.
             drop(
                 work.read_cluster_until(|seen| seen.release.as_ref().is_some_and(|release| release.number >= number))

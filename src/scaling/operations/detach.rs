@@ -1,15 +1,12 @@
-//! Takes a droplet out of the load balancer, for example to debug it. It keeps running. Scaling down first removes clones that get no
-//! requests, so a clone is protected until it is put back.
+//! Takes a droplet out of the load balancer, for example to debug it. It keeps running.
 
 use crate::cloud::{ApiRequest, Cloud};
-use crate::cluster::{
-    ClusterSpec, DETACHED_TAG, DropletId, Health, LoadBalancer, Member, Membership, Observation, PROTECT_TAG, Role,
-};
+use crate::cluster::{DETACHED_TAG, DropletId, LoadBalancer, Membership, PROTECT_TAG, Role};
 use crate::policy::{NotChanged, Refusal, ScalingAction};
+use crate::scaling::droplet::outside::{self, check_minimum, needs_protection};
 use crate::scaling::plan::PlanContext;
-use crate::scaling::result::{Achievement, Done, DropletResult, Stop};
+use crate::scaling::result::{DropletResult, Stop};
 use crate::scaling::run::Run;
-use crate::scaling::work::DropletWork;
 use crate::scaling::{Change, OperationKind, Phase, Plan};
 
 impl OperationKind {
@@ -27,8 +24,6 @@ impl OperationKind {
         request: |droplet| droplet.map(Change::Detach),
     };
 }
-
-const DETACHED: Achievement = Achievement::new(["no longer gets requests"; 2]);
 
 /// Plans to take this droplet out of the load balancer.
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
@@ -60,20 +55,6 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     Ok(context.plan_one(Change::Detach(id), member, text, protect.chain([detach]).collect()))
 }
 
-/// Refuses if the droplet is needed.
-fn check_minimum(id: DropletId, observation: &Observation, min: usize) -> Result<(), Refusal> {
-    // One that has lost the cluster's tag can still get requests.
-    let is_listed = observation.load_balancer.as_ref().is_some_and(|balancer| balancer.has(id));
-    let answers = |member: &Member| member.is_active() && member.health != Health::Unhealthy;
-    let serves = observation.member(id).is_some_and(|member| answers(member) && (member.attached || is_listed));
-    if serves && !observation.can_spare(id, min) { Err(Refusal::AtMinimum { min }) } else { Ok(()) }
-}
-
-/// Returns true if the protection is ours to add, and to remove later.
-fn needs_protection(member: &Member, spec: &ClusterSpec) -> bool {
-    member.role == Role::Clone && !member.droplet.is_protected(spec)
-}
-
 pub fn command(balancer: &LoadBalancer, id: DropletId) -> String {
     match &balancer.membership {
         Membership::ById => format!("doctl compute load-balancer remove-droplets {} --droplet-ids {id}", balancer.id),
@@ -84,37 +65,6 @@ pub fn command(balancer: &LoadBalancer, id: DropletId) -> String {
 impl<C: Cloud> Run<C> {
     /// Takes the planned droplet out of the load balancer.
     pub async fn detach(&self) -> Result<Vec<DropletResult>, Stop> {
-        self.work_on_one(async |work, _, member| work.take_out(member).await).await
-    }
-}
-
-impl<C: Cloud> DropletWork<'_, C> {
-    /// Keeps scaling from removing a clone while it is outside the load balancer.
-    pub async fn protect_outside(&self, member: &Member) -> Result<(), Stop> {
-        if needs_protection(member, &self.run.spec) {
-            // In this order, the protection is always known to be ours.
-            self.tag(DETACHED_TAG, member.droplet.id).await?;
-            self.tag(PROTECT_TAG, member.droplet.id).await?;
-        }
-        Ok(())
-    }
-
-    pub async fn take_out(&self, member: &Member) -> DropletResult {
-        let droplet = &member.droplet;
-        self.enter(Phase::Mark);
-        self.protect_outside(member).await?;
-        self.enter(Phase::Detach);
-        // Others may have failed since the plan was made.
-        let observation = self.read_cluster().await?;
-        let min = self.run.policy.in_force(&observation).min;
-        if let Err(refusal) = check_minimum(droplet.id, &observation, min) {
-            if needs_protection(member, &self.run.spec) {
-                self.unprotect(droplet.id).await?;
-            }
-            return Err(refusal.into());
-        }
-        let balancer = observation.require_load_balancer(&self.run.spec).map_err(Refusal::from)?;
-        self.detach(balancer, droplet.id).await?;
-        Ok(Done::new(&droplet.name, DETACHED))
+        self.work_on_one(async |work, _, member| outside::take_out(work, member).await).await
     }
 }

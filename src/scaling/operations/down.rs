@@ -1,8 +1,9 @@
-//! Scales down: chooses the clones, and lets them leave one after another. `scaling::removal` has the steps for each one.
+//! Scales down: chooses the clones, and lets them leave one after another. `droplet::leave` has the steps for each one.
 
 use std::borrow::Cow;
 use std::fmt::{Display, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use futures::future;
 use serde::Serialize;
@@ -10,12 +11,13 @@ use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::Instant;
 
 use crate::cloud::{ApiRequest, Cloud};
-use crate::cluster::{ClusterSpec, Cost, DropletId, FailureClass, Health, Intake, Member, Role};
+use crate::cluster::{Cost, DropletId, FailureClass, Health, Intake, Member, Role};
 use crate::policy::{NotRemovable, Refusal, ScalingAction};
+use crate::scaling::droplet::leave::{Removal, RemovalTerms};
+use crate::scaling::droplet::{Form, TaggedClone};
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, format_price, with_lock};
 use crate::scaling::result::{Achievement, Done, DropletResult, Stop};
-use crate::scaling::run::Run;
-use crate::scaling::work::{DropletWork, TaggedClone};
+use crate::scaling::run::{DropletWork, Run};
 use crate::scaling::{Change, OperationKind, Phase, Plan, Selection};
 
 impl OperationKind {
@@ -148,29 +150,11 @@ fn describe(clones: &[&Member], count_after: usize, context: &PlanContext<'_>) -
     for clone in clones {
         let (droplet, cluster) = (&clone.droplet, &context.spec.name);
         let (name, id, price) = (&droplet.name, droplet.id, format_price(droplet.size.price));
-        let what = describe_removal(clone, context.spec);
+        let what = Form::of(context.spec).describe_removal(clone, context.spec);
         let _ = writeln!(text, "Remove clone {name} (id {id}, {price}) from cluster {cluster}. {what}");
     }
     let prices = Cost::sum(clones.iter().map(|clone| clone.droplet.size.price));
     text + &context.describe_total(count_after, -1.0, prices)
-}
-
-/// Describes what happens to a clone when it is removed.
-fn describe_removal(clone: &Member, spec: &ClusterSpec) -> &'static str {
-    match (clone.is_off(), clone.attached) {
-        (false, _) if spec.lacks_drain() => "It is shut down and deleted with its disk.",
-        (false, _) if !spec.has_load_balancer() => {
-            "It finishes its jobs, and then it is shut down and deleted with its disk."
-        }
-        (false, true) => {
-            "It leaves the load balancer, its connections end, and then it is shut down and deleted with its disk."
-        }
-        (false, false) => "It is not behind the load balancer. It is shut down and deleted with its disk.",
-        (true, true) if spec.has_load_balancer() => {
-            "It is off. It leaves the load balancer and is deleted with its disk."
-        }
-        (true, _) => "It is off. It is deleted with its disk.",
-    }
 }
 
 /// The requests that remove a clone, which may not exist yet.
@@ -201,41 +185,46 @@ pub fn marked_removal_requests(id: impl Display + Serialize + Copy, intake: Inta
 impl<C: Cloud> Run<C> {
     /// Removes the planned clones.
     pub async fn down(&self) -> Result<Vec<DropletResult>, Stop> {
-        let start = self.start();
-        let (observation, planned) = start.lock_cluster().await?;
-        start.write_marker().await?;
+        let (observation, planned) = self.lock_cluster().await?;
+        self.write_marker().await?;
         // Without it, only `history` is incomplete.
         self.attempt(self.cloud.create_tag(self.record_tag(&observation, planned.count_after))).await;
         let work = self.work_on(planned.existing().iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
         // Tagged only when it is the clone's turn, because the time says since when it has been draining.
         let observation = &observation;
-        let leave = |clone| move |work: &DropletWork<'_, C>| work.leaving(clone, observation);
+        let leave = |clone| move |work: &DropletWork<'_, C>| TaggedClone::leaving(work, clone, observation);
         let clones = work.into_iter().zip(planned.existing()).map(|(work, clone)| (work, leave(clone)));
-        let mut results = self.remove_all(clones).await;
+        let (terms, valid_for) = if self.terms.is_confirmed {
+            (RemovalTerms::CONFIRMED, Duration::MAX)
+        } else {
+            // After the cooldown autoscaling decides again, since the load may have risen.
+            (RemovalTerms::AUTOMATIC, self.policy.scaling_interval)
+        };
+        let mut results = self.remove_all(clones, terms, valid_for).await;
         results.extend(planned.limit.map(|refusal| Err(refusal.into())));
         Ok(results)
     }
 
     /// Removes clones. They leave the load balancer one after another, until one fails for a reason that applies to the others as well.
-    /// Their connections end at the same time.
+    /// Their connections end at the same time. No removal starts after `valid_for`.
     pub async fn remove_all<'a, L: FnOnce(&DropletWork<'a, C>) -> TaggedClone>(
         &self,
         clones: impl Iterator<Item = (DropletWork<'a, C>, L)>,
+        terms: RemovalTerms,
+        valid_for: Duration,
     ) -> Vec<DropletResult>
     where
         C: 'a,
     {
         let (started_at, turns, is_stopped) = (Instant::now(), &AsyncMutex::new(()), &AtomicBool::new(false));
-        // After the cooldown autoscaling decides again, since the load may have risen.
-        let is_automatic = !self.is_recovery() && !self.order.is_requested();
         let removals = clones.map(|(work, leave)| async move {
             let turn = turns.lock().await;
             let clone = leave(&work);
-            let is_outdated = is_automatic && started_at.elapsed() >= self.policy.scaling_interval;
-            if is_stopped.load(Ordering::Relaxed) || is_outdated {
+
+            if is_stopped.load(Ordering::Relaxed) || started_at.elapsed() >= valid_for {
                 return Ok(Done::new(&clone.name, UNCHANGED));
             }
-            let result = work.end(work.remove(&clone, Some(turn)).await);
+            let result = work.end(Removal::new(&work, &clone, terms).run(Some(turn)).await);
             let affects_others = match &result {
                 Err(Stop::Refused(refusal)) if refusal.needs_clone() => {
                     // Only the first reason counts.

@@ -1,5 +1,5 @@
-//! The kinds of operations, one file for each: its words, its plan with the price, its steps, and how they are undone. What they
-//! share is in the folder above. A new kind is a file here, one line in each list below, and a key or a command that requests it.
+//! The kinds of operations, one file for each: its words, its plan with the price, and the steps of `droplet` that it is composed
+//! of. A new kind is a file here, one line in each list below, and a key or a command that requests it.
 
 mod attach;
 mod deploy;
@@ -19,8 +19,8 @@ pub use up::new_droplet;
 
 use super::plan::PlanContext;
 use super::result::{DropletResult, Stop};
-use super::run::Run;
-use super::{Intent, OperationKind, Plan, PlanOptions};
+use super::run::{BackoffScope, Pace, Reads, Run, Terms};
+use super::{Intent, OperationKind, Order, Plan, PlanOptions};
 use crate::cloud::Cloud;
 use crate::cluster::{ClusterSpec, DropletId, Member, Observation, TemporaryLimits};
 use crate::policy::{Policy, Refusal};
@@ -154,6 +154,26 @@ pub fn change_to_count(observation: &Observation, spec: &ClusterSpec, wanted: us
     let surplus = serving.saturating_sub(wanted);
     let is_due = surplus > 0 || (idle > 0 && observation.unfinished().next().is_none());
     is_due.then_some(Change::Down(Selection::Count(surplus + idle)))
+}
+
+impl Order {
+    pub(super) fn terms(&self) -> Terms {
+        let usual = Terms {
+            is_confirmed: self.is_requested(),
+            is_planned: false,
+            reads: Reads::Health,
+            pace: Pace::AtOnce,
+            backoff: BackoffScope::Scaling,
+        };
+        match self.intent {
+            Intent::Change(Change::Up(_)) => Terms { reads: Reads::Droplets, ..usual },
+            Intent::Change(Change::Deploy(_)) => Terms { is_planned: true, reads: Reads::Release, ..usual },
+            Intent::Change(Change::Replace) => {
+                Terms { is_planned: true, pace: Pace::Spread, backoff: BackoffScope::Release, ..usual }
+            }
+            _ => usual,
+        }
+    }
 }
 
 impl<C: Cloud> Run<C> {

@@ -1,13 +1,13 @@
 //! Powers a droplet on. If it is behind the load balancer, this waits until it is healthy.
 
-use crate::cloud::{ApiRequest, Cloud, CloudError};
-use crate::cluster::{Droplet, DropletId, DropletStatus, FailureClass, Member, Observation, format_duration};
+use crate::cloud::{ApiRequest, Cloud};
+use crate::cluster::DropletId;
 use crate::findings::power_on_command;
 use crate::policy::{NotChanged, Refusal, ScalingAction};
+use crate::scaling::droplet::{Form, power};
 use crate::scaling::plan::PlanContext;
 use crate::scaling::result::{Achievement, Done, DropletResult, Stop};
 use crate::scaling::run::Run;
-use crate::scaling::work::DropletWork;
 use crate::scaling::{Change, OperationKind, Phase, Plan};
 
 impl OperationKind {
@@ -42,31 +42,10 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 impl<C: Cloud> Run<C> {
     /// Powers the planned droplet on.
     pub async fn power_on(&self) -> Result<Vec<DropletResult>, Stop> {
-        self.work_on_one(async |work, observation, member| work.start_up(observation, member).await).await
-    }
-}
-
-impl<C: Cloud> DropletWork<'_, C> {
-    async fn start_up(&self, observation: &Observation, Member { droplet, .. }: &Member) -> DropletResult {
-        let (Droplet { id, name, .. }, timing) = (droplet, &self.run.spec.timing);
-        self.enter(Phase::Boot);
-        // A second request does no harm.
-        self.change(async || self.run.cloud.power_on(*id).await.map(|_| ())).await?;
-        let is_active = |response: Result<Droplet, CloudError>| {
-            response.map(|droplet| (droplet.status == DropletStatus::Active).then_some(droplet))
-        };
-        let active = self.poll(timing.boot, || self.run.cloud.droplet(*id), is_active).await?.ok_or_else(|| {
-            Stop::failed(FailureClass::Boot, format!("{name} was not on within {}", format_duration(timing.boot)))
-        })?;
-        let done = Done::new(name, ON);
-        if !self.run.spec.has_load_balancer() {
-            return Ok(done);
-        }
-        let Some(balancer) = observation.load_balancer.as_ref().filter(|balancer| balancer.sends_to(&active)) else {
-            let text = format!("to put it behind the load balancer, run `dropscale attach {name}`");
-            return Ok(done.and(Some(text)));
-        };
-        self.enter(Phase::Health);
-        Ok(done.and(self.wait_for_health(balancer, &active, observation).await?))
+        self.work_on_one(async |work, observation, member| {
+            let active = power::power_on(work, &member.droplet).await?;
+            Ok(Done::new(&member.droplet.name, ON).and(Form::of(&self.spec).resume(work, &active, observation).await?))
+        })
+        .await
     }
 }

@@ -4,6 +4,8 @@
 //! Clones without such a tag are left alone, whatever their state.
 //! This includes the operations of version `2f7c62e`, and additions that had to wait until DigitalOcean created the clone.
 
+use std::time::Duration;
+
 use futures::future;
 
 use super::down::marked_removal_requests;
@@ -15,12 +17,12 @@ use crate::cluster::{
 };
 use crate::policy::{Refusal, ScalingAction};
 use crate::release::Rollout;
-use crate::scaling::jobs::FINISHING;
+use crate::scaling::droplet::balancer::HealthResults;
+use crate::scaling::droplet::leave::{FINISHING, REMOVED, RemovalTerms};
+use crate::scaling::droplet::{TaggedClone, creation, join, outside};
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
-use crate::scaling::removal::REMOVED;
 use crate::scaling::result::{DropletResult, Stop};
-use crate::scaling::run::{Remains, Run};
-use crate::scaling::work::{DropletWork, TaggedClone};
+use crate::scaling::run::{DropletWork, Remains, Run};
 use crate::scaling::{Change, OperationKind, Plan};
 
 impl OperationKind {
@@ -80,7 +82,7 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 impl<C: Cloud> Run<C> {
     /// Finishes or undoes all unfinished operations.
     pub async fn recover(&self) -> Result<Vec<DropletResult>, Stop> {
-        let (observation, planned) = self.start().lock_cluster().await?;
+        let (observation, planned) = self.lock_cluster().await?;
         let clones = planned.existing().iter().filter_map(|clone| observation.droplet(clone.droplet));
         let clones: Vec<Droplet> = clones.cloned().collect();
         for clone in clones.iter().filter(|clone| legacy::is_marked(clone)) {
@@ -117,8 +119,10 @@ impl<C: Cloud> Run<C> {
         let are_released: Vec<bool> = additions.iter().map(|(_, clone)| released.contains(&clone.id)).collect();
         let additions = additions
             .into_iter()
-            .map(|(work, clone)| async move { work.end(work.recover_addition(observation, clone).await) });
-        let rolling = rolling.into_iter().map(|(work, member)| async move { work.end(work.end_rolling(member).await) });
+            .map(|(work, clone)| async move { work.end(recover_addition(&work, observation, clone).await) });
+        let rolling = rolling.into_iter().map(|(work, member)| async move {
+            work.end(outside::end_rolling(&work, member, HealthResults::Any).await)
+        });
         let (mut results, returned) = future::join(future::join_all(additions), future::join_all(rolling)).await;
         results.extend(returned);
         let any_released =
@@ -128,9 +132,8 @@ impl<C: Cloud> Run<C> {
         } else if any_released(|result| result.as_ref().is_ok_and(|done| done.is(REMOVED) || done.is(FINISHING))) {
             self.set_release_result(Some(FailureClass::Boot));
         }
-        results.extend(
-            self.remove_all(removals.into_iter().map(|(work, clone)| (work, |_: &DropletWork<'_, C>| clone))).await,
-        );
+        let removals = removals.into_iter().map(|(work, clone)| (work, |_: &DropletWork<'_, C>| clone));
+        results.extend(self.remove_all(removals, RemovalTerms::RESUMED, Duration::MAX).await);
         self.delete_leaving_tag(&clones).await;
         Ok(results)
     }
@@ -138,7 +141,7 @@ impl<C: Cloud> Run<C> {
     /// Completes the tags of a clone of version `2f7c62e`, so that it is one of ours from now on.
     async fn add_missing_tags(&self, id: DropletId) -> Result<(), Stop> {
         let start = self.start();
-        let Some(droplet) = start.read(|| self.cloud.droplet(id)).await? else { return Ok(()) };
+        let Some(droplet) = start.read_droplet(id).await? else { return Ok(()) };
         for tag in legacy::missing_tags(&droplet, &self.spec) {
             start.tag(&tag, id).await?;
         }
@@ -158,50 +161,52 @@ impl<C: Cloud> Run<C> {
     }
 }
 
-impl<C: Cloud> DropletWork<'_, C> {
-    async fn recover_addition(&self, observation: &Observation, mut clone: TaggedClone) -> DropletResult {
-        self.set_remains(Some(Remains::Visible));
-        let member = observation.member(clone.id);
-        let operation = OperationTag::parse_pending(&clone.tag);
-        let was_left_to_cloud = OperationTag::parse_adding(&clone.tag).is_some();
-        let is_twin = |other: &Droplet| other.id < clone.id && other.pending() == operation;
-        let why = if observation.members.iter().any(|member| is_twin(&member.droplet)) {
-            Some("it was created twice")
-        } else if member.is_some_and(|member| member.droplet.status == DropletStatus::New) {
-            Some("its creation did not end")
-        } else if member.is_some_and(|member| self.is_taken_back(member, observation)) {
-            Some("its version was taken back")
-        } else if !was_left_to_cloud && member.is_none_or(|m| !m.attached) && self.is_late(&clone).await {
-            Some("it did not become ready in time")
-        } else {
-            None
-        };
-        if was_left_to_cloud {
-            clone = self.take_over(clone).await?;
-        }
-        match why {
-            Some(why) => Ok(self.undo_addition(&clone).await?.and(Some(why.to_owned()))),
-            None => self.bring_into_service(&clone).await,
-        }
+async fn recover_addition(
+    work: &DropletWork<'_, impl Cloud>,
+    observation: &Observation,
+    mut clone: TaggedClone,
+) -> DropletResult {
+    work.set_remains(Some(Remains::Visible));
+    let member = observation.member(clone.id);
+    let operation = OperationTag::parse_pending(&clone.tag);
+    let was_left_to_cloud = OperationTag::parse_adding(&clone.tag).is_some();
+    let is_twin = |other: &Droplet| other.id < clone.id && other.pending() == operation;
+    let why = if observation.members.iter().any(|member| is_twin(&member.droplet)) {
+        Some("it was created twice")
+    } else if member.is_some_and(|member| member.droplet.status == DropletStatus::New) {
+        Some("its creation did not end")
+    } else if member.is_some_and(|member| is_taken_back(work, member, observation)) {
+        Some("its version was taken back")
+    } else if !was_left_to_cloud && member.is_none_or(|m| !m.attached) && is_late(work, &clone).await {
+        Some("it did not become ready in time")
+    } else {
+        None
+    };
+    if was_left_to_cloud {
+        clone = creation::take_over(work, clone).await?;
     }
+    match why {
+        Some(why) => Ok(join::undo_addition(work, &clone).await?.and(Some(why.to_owned()))),
+        None => join::bring_into_service(work, &clone).await,
+    }
+}
 
-    /// Returns true if a release created a clone, and wants another version by now.
-    fn is_taken_back(&self, clone: &Member, observation: &Observation) -> bool {
-        let is_other = |release: &Release| release.target().is_of(&clone.droplet, &self.run.spec) == Some(false);
-        clone.droplet.tags.iter().any(|tag| parse_replaces(tag).is_some())
-            && observation.release.as_ref().is_some_and(is_other)
-    }
+/// Returns true if a release created a clone, and wants another version by now.
+fn is_taken_back(work: &DropletWork<'_, impl Cloud>, clone: &Member, observation: &Observation) -> bool {
+    let is_other = |release: &Release| release.target().is_of(&clone.droplet, &work.run.spec) == Some(false);
+    clone.droplet.tags.iter().any(|tag| parse_replaces(tag).is_some())
+        && observation.release.as_ref().is_some_and(is_other)
+}
 
-    /// Returns true if there was time for a complete operation, and for another one that tried to finish it. The time starts when
-    /// DigitalOcean has created the clone.
-    async fn is_late(&self, clone: &TaggedClone) -> bool {
-        let limit = self.run.spec.timing.longest_operation() * 2;
-        let is_late = |since| elapsed(since, self.run.cloud.clock().now()) > limit;
-        if !is_late(clone.since) {
-            return false;
-        }
-        let Ok(actions) = self.run.cloud.actions(clone.id).await else { return false };
-        let creation = actions.iter().find(|action| action.kind == "create");
-        creation.and_then(|action| action.completed_at).is_none_or(is_late)
+/// Returns true if there was time for a complete operation, and for another one that tried to finish it. The time starts when
+/// DigitalOcean has created the clone.
+async fn is_late(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone) -> bool {
+    let limit = work.run.spec.timing.longest_operation() * 2;
+    let is_late = |since| elapsed(since, work.run.cloud.clock().now()) > limit;
+    if !is_late(clone.since) {
+        return false;
     }
+    let Ok(actions) = work.run.cloud.actions(clone.id).await else { return false };
+    let creation = actions.iter().find(|action| action.kind == "create");
+    creation.and_then(|action| action.completed_at).is_none_or(is_late)
 }

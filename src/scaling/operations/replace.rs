@@ -11,11 +11,13 @@ use crate::cluster::{
 };
 use crate::policy::{NotReleased, Refusal, ScalingAction};
 use crate::release::{NextStep, Rollout, StepAction, Waiting, describe_end, droplet_names, next_step, remark_on_times};
+use crate::scaling::droplet::balancer::HealthResults;
+use crate::scaling::droplet::leave::{Removal, RemovalTerms};
+use crate::scaling::droplet::{TaggedClone, outside};
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::scaling::result::{Done, DropletResult, Stop};
-use crate::scaling::run::Run;
-use crate::scaling::work::DropletWork;
-use crate::scaling::{Change, OperationKind, Phase, Plan};
+use crate::scaling::run::{DropletWork, Run, batch};
+use crate::scaling::{Change, OperationKind, Phase, Plan, release_tags};
 
 impl OperationKind {
     /// Makes the next step of a release.
@@ -102,7 +104,7 @@ impl<C: Cloud> Run<C> {
     /// Makes the next step.
     pub async fn replace(&self) -> Result<Vec<DropletResult>, Stop> {
         let (start, spec) = (self.start(), &*self.spec);
-        let (observation, planned) = start.lock_cluster().await?;
+        let (observation, planned) = self.lock_cluster().await?;
         let (observation, policy) = (&*observation, &self.policy.in_force(&observation));
         let action = next_action(&PlanContext { observation, spec, policy, options: self.plan_options() })?;
         let base = observation.require_base(spec).map_err(Refusal::from)?;
@@ -113,9 +115,9 @@ impl<C: Cloud> Run<C> {
             (StepAction::Finish, rollout) => {
                 start.enter(Phase::Cleanup);
                 if let Some(rollout) = &rollout {
-                    start.record_end(&rollout.record, base.droplet.id).await?;
+                    release_tags::record_end(&start, &rollout.record, base.droplet.id).await?;
                 }
-                start.end_release(observation).await?;
+                release_tags::end_release(&start, observation).await?;
                 let end =
                     rollout.map_or_else(|| "its start was interrupted".to_owned(), |_| describe_end(observation, spec));
                 done(format!("Release finished: {end}"))
@@ -140,16 +142,16 @@ impl<C: Cloud> Run<C> {
                 self.remove_planned(&planned, observation).await
             }
             (StepAction::Keep(ids), _) => {
-                start.unpair(observation, |new, _| ids.contains(&new)).await?;
+                release_tags::unpair(&start, observation, |new, _| ids.contains(&new)).await?;
                 done(format!("{} stays as an additional clone", droplet_names(&ids, observation)))
             }
             (StepAction::RetireBase, _) => {
                 start.tag(RETIRED_TAG, base.droplet.id).await?;
-                let done = start.take_out(base).await?;
-                start.unpair(observation, |_, old| old == base.droplet.id).await?;
+                let done = outside::take_out(&start, base).await?;
+                release_tags::unpair(&start, observation, |_, old| old == base.droplet.id).await?;
                 vec![Ok(done)]
             }
-            (StepAction::ReturnBase, _) => vec![start.put_back(observation, base).await],
+            (StepAction::ReturnBase, _) => vec![outside::put_back(&start, observation, base, HealthResults::Any).await],
         })
     }
 
@@ -210,7 +212,7 @@ impl<C: Cloud> Run<C> {
         let accepted = format!("{version} is in use now, {and} {verdict}{remark}");
         let record = ReleaseRecord { verdict: Some(verdict), ..rollout.record.clone() };
         let release = if record.has_failed() { rollout.release.rejected() } else { rollout.release.accepted() };
-        self.start().write_release(&release, &record, rollout.observation).await?;
+        release_tags::write_release(&self.start(), &release, &record, rollout.observation).await?;
         self.set_release_result(None);
         if record.has_failed() {
             return Err(Stop::failed(FailureClass::Health, NotReleased::Rejected { version, why }.to_string()));
@@ -230,10 +232,10 @@ impl<C: Cloud> Run<C> {
         observation: &Observation,
     ) -> Vec<DropletResult> {
         let removals = work.into_iter().zip(old).map(|(work, clone)| async move {
-            work.wait_for_turn(observation).await;
-            let clone = work.leaving(clone, observation);
-            let done = work.end(work.remove(&clone, None).await)?;
-            work.unpair(observation, |new, old| [new, old].contains(&clone.id)).await?;
+            batch::wait_for_turn(&work, observation).await;
+            let clone = TaggedClone::leaving(&work, clone, observation);
+            let done = work.end(Removal::new(&work, &clone, RemovalTerms::REPLACED).run(None).await)?;
+            release_tags::unpair(&work, observation, |new, old| [new, old].contains(&clone.id)).await?;
             let image = observation.member(clone.id).and_then(|member| observation.image_of(member));
             Ok(image.into_iter().fold(done, |done, image| done.of(&observation.image_name(image))))
         });

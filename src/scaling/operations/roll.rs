@@ -8,13 +8,14 @@ use std::sync::Arc;
 use futures::future::{self, BoxFuture};
 
 use crate::cloud::Cloud;
-use crate::cluster::{DETACHED_TAG, Droplet, DropletId, FailureClass, Member, Observation, ROLLING_TAG, Role};
+use crate::cluster::{Droplet, DropletId, FailureClass, Member, Observation, ROLLING_TAG, Role};
 use crate::policy::{NotChanged, Refusal, ScalingAction};
 use crate::release::droplet_names;
+use crate::scaling::droplet::balancer::HealthResults;
+use crate::scaling::droplet::outside::{self, STAYED_OUT};
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets};
-use crate::scaling::result::{Achievement, Done, DropletResult, Stop};
-use crate::scaling::run::Run;
-use crate::scaling::work::DropletWork;
+use crate::scaling::result::{Done, DropletResult, Stop};
+use crate::scaling::run::{DropletWork, Run};
 use crate::scaling::{Change, OperationKind, Phase, Plan};
 
 impl OperationKind {
@@ -32,8 +33,6 @@ impl OperationKind {
         request: |_| None,
     };
 }
-
-const STAYED_OUT: Achievement = Achievement::new(["stays outside the load balancer", "stay outside the load balancer"]);
 
 /// A task for some droplets.
 #[derive(Clone)]
@@ -91,57 +90,41 @@ pub fn plan(task: &RollingTask, context: &PlanContext<'_>) -> Result<Plan, Refus
 impl<C: Cloud> Run<C> {
     /// Runs the task on its droplets.
     pub async fn roll(&self, task: &RollingTask) -> Result<Vec<DropletResult>, Stop> {
-        let (observation, planned) = self.start().lock_cluster().await?;
+        let (observation, planned) = self.lock_cluster().await?;
         let observation = &*observation;
         let all = self.work_on_planned(&planned, observation).into_iter();
         Ok(future::join_all(
-            all.map(|(work, member)| async move { work.end(work.roll(task, member, observation).await) }),
+            all.map(|(work, member)| async move { work.end(roll(&work, task, member, observation).await) }),
         )
         .await)
     }
 }
 
-impl<C: Cloud> DropletWork<'_, C> {
-    async fn roll(&self, task: &RollingTask, member: &Member, observation: &Observation) -> DropletResult {
-        let (id, name) = (member.droplet.id, &member.droplet.name);
-        let balancer = observation.require_load_balancer(&self.run.spec).map_err(Refusal::from)?;
-        let was_attached = balancer.sends_to(&member.droplet);
-        if was_attached {
-            self.enter(Phase::Detach);
-            self.tag(ROLLING_TAG, id).await?;
-            self.detach(balancer, id).await?;
-            self.enter(Phase::Drain);
-            self.wait(self.drain_time(Some(balancer))).await?;
-        }
-        self.enter(Phase::Command);
-        if !(task.run)(member.droplet.clone()).await {
-            // It may be broken in a way that the health check does not see.
-            self.protect_outside(member).await?;
-            self.change(|| self.run.cloud.untag_droplet(ROLLING_TAG, id)).await?;
-            let text = format!(
-                "the command failed on {name}, which stays outside the load balancer until you run `dropscale attach {name}`"
-            );
-            return Err(Stop::failed(FailureClass::Changed, text));
-        }
-        if !was_attached {
-            return Ok(Done::new(name, STAYED_OUT));
-        }
-        let done = self.end_rolling(member).await?;
-        if done.has_remark() { Err(Stop::failed(FailureClass::Health, done.text())) } else { Ok(done) }
+async fn roll(
+    work: &DropletWork<'_, impl Cloud>,
+    task: &RollingTask,
+    member: &Member,
+    observation: &Observation,
+) -> DropletResult {
+    let (id, name) = (member.droplet.id, &member.droplet.name);
+    let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
+    let was_attached = balancer.sends_to(&member.droplet);
+    if was_attached {
+        outside::start_rolling(work, balancer, id).await?;
     }
-
-    /// Puts a droplet back, unless a person has decided otherwise meanwhile.
-    pub async fn end_rolling(&self, member: &Member) -> DropletResult {
-        let (id, observation) = (member.droplet.id, self.read_cluster().await?);
-        // Lists may still show the tags that it had before it left.
-        let droplet = self.read(|| self.run.cloud.droplet(id)).await?;
-        let current = droplet.map(|droplet| Member { droplet, ..member.clone() });
-        let is_meant_out = |droplet: &Droplet| droplet.has_tag(DETACHED_TAG);
-        if let Some(current) = current.filter(|now| now.is_active() && now.is_rolling() && !is_meant_out(&now.droplet))
-        {
-            return self.put_back(&observation, &current).await;
-        }
-        self.change(|| self.run.cloud.untag_droplet(ROLLING_TAG, id)).await?;
-        Ok(Done::new(&member.droplet.name, STAYED_OUT).and(Some("it was changed meanwhile".to_owned())))
+    work.enter(Phase::Command);
+    if !(task.run)(member.droplet.clone()).await {
+        // It may be broken in a way that the health check does not see.
+        outside::protect_outside(work, member).await?;
+        work.untag(ROLLING_TAG, id).await?;
+        let text = format!(
+            "the command failed on {name}, which stays outside the load balancer until you run `dropscale attach {name}`"
+        );
+        return Err(Stop::failed(FailureClass::Changed, text));
     }
+    if !was_attached {
+        return Ok(Done::new(name, STAYED_OUT));
+    }
+    let done = outside::end_rolling(work, member, HealthResults::FromNow).await?;
+    if done.has_remark() { Err(Stop::failed(FailureClass::Health, done.text())) } else { Ok(done) }
 }

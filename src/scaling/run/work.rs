@@ -1,40 +1,28 @@
-//! The work on one droplet: its progress, its requests, and how they are retried. `start`, `creation` and `traffic` have steps that
-//! several kinds of operations share, and the files of `operations` those of one kind.
+//! The work on one droplet: its progress, and its requests with their retries. The steps are in `scaling::droplet`.
 
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
-use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
-use super::result::{DropletResult, Stop, summarize};
-use super::run::{Remains, Run, lock};
-use super::{CloneProgress, Phase};
+use super::{Reads, Remains, Run, lock};
 use crate::cloud::{Cloud, CloudError};
-use crate::cluster::{Droplet, DropletId, FailureClass, LoadBalancer, OperationTag, Role, format_duration};
-use crate::policy::{NotRemovable, Refusal};
+use crate::cluster::{Droplet, DropletId, FailureClass, Observation};
+use crate::scaling::result::{DropletResult, Stop, summarize};
+use crate::scaling::{CloneProgress, Phase};
+
+/// The longest time until a waiting operation notices that it has lost its lock.
+const LOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The more clones are in progress, the less often each of them is checked, so that requests are left for others.
 const INTERVAL_PER_CLONE: Duration = Duration::from_millis(500);
 
 /// The work on one droplet of an operation.
-pub(super) struct DropletWork<'a, C> {
+pub struct DropletWork<'a, C> {
     pub run: &'a Run<C>,
     /// The position of the droplet in the operation.
     pub index: usize,
-}
-
-/// A clone that is being added or removed.
-#[derive(Debug, Clone)]
-pub(super) struct TaggedClone {
-    pub id: DropletId,
-    pub name: String,
-    /// Its pending or draining tag, possibly from another operation.
-    pub tag: String,
-    /// The time in the tag.
-    pub since: Timestamp,
-    /// True if it may lack the cluster's tag: clones leave some load balancers by losing it.
-    pub may_lack_cluster_tag: bool,
 }
 
 impl<C: Cloud> DropletWork<'_, C> {
@@ -155,7 +143,7 @@ impl<C: Cloud> DropletWork<'_, C> {
 
     fn min_interval(&self) -> Duration {
         let active = lock(&self.run.state).clones.iter().filter(|clone| clone.current().is_some()).count();
-        INTERVAL_PER_CLONE.saturating_mul(u32::try_from(active).unwrap_or(u32::MAX)).max(self.shared_age() * 2 / 3)
+        INTERVAL_PER_CLONE.saturating_mul(u32::try_from(active).unwrap_or(u32::MAX)).max(self.run.shared_age() * 2 / 3)
     }
 
     /// Reads something, and retries temporary errors. Returns `None` if it does not exist.
@@ -184,93 +172,78 @@ impl<C: Cloud> DropletWork<'_, C> {
         self.change(|| self.run.cloud.add_tag(tag, id)).await
     }
 
-    /// Reads a clone that is about to be removed, and refuses unless it is still ours to remove: it has the tags of the
-    /// operation and of the cluster, and is neither protected nor the base droplet of another machine. Returns `None` if it is gone.
-    pub async fn check_removable(&self, clone: &TaggedClone) -> Result<Option<Droplet>, Stop> {
-        let Some(droplet) = self.read(|| self.run.cloud.droplet(clone.id)).await? else { return Ok(None) };
-        self.require_removable(&droplet, clone)?;
-        self.require_shown(clone)?;
-        if !droplet.has_tag(&clone.tag) {
-            return Err(Refusal::NotRemovable { name: droplet.name, why: NotRemovable::Untagged }.into());
+    pub async fn untag(&self, tag: &str, id: DropletId) -> Result<(), Stop> {
+        self.change(|| self.run.cloud.untag_droplet(tag, id)).await
+    }
+
+    /// Reads a droplet itself, since lists are updated late. Returns `None` if it is gone.
+    pub async fn read_droplet(&self, id: DropletId) -> Result<Option<Droplet>, Stop> {
+        self.read(|| self.run.cloud.droplet(id)).await
+    }
+
+    /// Reads the cluster again, and the health checks if a clone may be removed. Retries temporary errors. Clones that need
+    /// it at the same moment share one observation.
+    pub async fn read_cluster(&self) -> Result<Arc<Observation>, Stop> {
+        let called_at = Instant::now();
+        let deadline = called_at + self.run.spec.timing.attach;
+        let mut reader = self.run.reader.lock().await;
+        if let Some((started_at, observation)) = &reader.last
+            && *started_at + self.run.shared_age() > called_at
+        {
+            return Ok(Arc::clone(observation));
         }
-        Ok(Some(droplet))
-    }
-
-    /// Fails if no response has shown a tag of this removal. Then they are too old to tell what a person wants.
-    fn require_shown(&self, clone: &TaggedClone) -> Result<(), Stop> {
-        let is_of_removal = |tag: &String| *tag == clone.tag || OperationTag::parse_last_check(tag).is_some();
-        let Some(tag) = self.run.cloud.missing_tags(clone.id).into_iter().find(is_of_removal) else { return Ok(()) };
-        let time = format_duration(self.run.spec.timing.longest_lag());
-        let text = format!("{} got the tag {tag}, but the API did not show it within {time}", clone.name);
-        Err(Stop::failed(FailureClass::Api, text))
-    }
-
-    /// Runs the last steps of a removal, whose reads must not be older than this call. A late one could lack a person's protection.
-    /// So the clone gets a new tag, which they have to show.
-    pub async fn with_fresh_reads(
-        &self,
-        clone: &TaggedClone,
-        steps: impl Future<Output = Result<(), Stop>>,
-    ) -> Result<(), Stop> {
-        // A droplet that is no longer ours must not be tagged.
-        if self.check_removable(clone).await?.is_none() {
-            return Ok(());
-        }
-        let tag = self.run.operation_tag(self.index).last_check();
-        let result = match self.tag(&tag, clone.id).await {
-            Ok(()) => Box::pin(steps).await,
-            Err(_) if matches!(self.check_removable(clone).await, Ok(None)) => Ok(()),
-            Err(stop) => Err(stop),
-        };
-        self.run.attempt(self.run.cloud.delete_tag(&tag)).await;
-        result
-    }
-
-    /// Like [`Self::check_removable`], for a clone that has no tag of the operation yet.
-    pub fn require_removable(&self, droplet: &Droplet, clone: &TaggedClone) -> Result<(), Refusal> {
-        let why = if droplet.role(&self.run.spec, self.run.base()) != Role::Clone {
-            NotRemovable::Disowned
-        } else if droplet.tags.iter().any(|tag| self.run.spec.is_base_tag(tag)) {
-            NotRemovable::BaseElsewhere
-        } else if droplet.is_protected(&self.run.spec) {
-            NotRemovable::Protected
-        } else if !droplet.has_tag(&self.run.spec.tag) && !clone.may_lack_cluster_tag {
-            NotRemovable::LeftCluster
-        } else {
-            return Ok(());
-        };
-        Err(Refusal::NotRemovable { name: droplet.name.clone(), why })
-    }
-
-    /// Deletes a clone that has left this load balancer, and waits until it is gone. Load balancer and droplet are read
-    /// again right before each attempt.
-    pub async fn delete(&self, clone: &TaggedClone, balancer: Option<&LoadBalancer>) -> Result<(), Stop> {
-        self.enter(Phase::Delete);
-        let timeout = self.run.spec.timing.delete;
-        let deadline = Instant::now() + timeout;
         loop {
-            if let Some(balancer) = self.find_reattached(balancer, clone).await? {
-                self.detach(&balancer, clone.id).await?;
-            }
-            let Some(droplet) = self.check_removable(clone).await? else { break };
-            // A new clone can boot and take jobs between two attempts.
-            self.require_idle(clone, &droplet)?;
             self.check_lock().await?;
-            match self.run.cloud.delete_droplet(clone.id).await {
-                Ok(()) => break,
-                Err(error) if error.is_transient() && Instant::now() < deadline => self.note(error.to_string()),
+            let started_at = Instant::now();
+            let read = async {
+                match self.run.terms.reads {
+                    Reads::Release if lock(&self.run.state).droplet().is_none() => {
+                        Box::pin(reader.observer.read_for_release()).await
+                    }
+                    Reads::Droplets | Reads::Release => reader.observer.read().await,
+                    Reads::Health => reader.observer.read_with_health().await,
+                }
+            };
+            match self.noting_delay(read).await {
+                Ok(observation) => {
+                    let observation = Arc::new(observation);
+                    reader.last = Some((started_at, Arc::clone(&observation)));
+                    return Ok(observation);
+                }
+                Err(error) if error.is_transient() && Instant::now() < deadline => {
+                    self.note(error.to_string());
+                    sleep(self.run.spec.timing.step_poll).await;
+                }
                 Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    /// Reads the cluster until its list, which is updated late, shows a change.
+    pub async fn read_cluster_until(
+        &self,
+        is_current: impl Fn(&Observation) -> bool,
+    ) -> Result<Arc<Observation>, Stop> {
+        let deadline = Instant::now() + self.run.spec.timing.attach;
+        loop {
+            let is_last = Instant::now() >= deadline;
+            let observation = self.read_cluster().await?;
+            if is_current(&observation) {
+                return Ok(observation);
+            } else if is_last {
+                return Err(Stop::failed(FailureClass::Api, "the list of droplets does not show their current tags"));
             }
             sleep(self.run.spec.timing.step_poll).await;
         }
-        let is_gone = |response: Result<_, CloudError>| match response {
-            Ok(_) => Ok(None),
-            Err(error) if error.is_not_found() => Ok(Some(())),
-            Err(error) => Err(error),
-        };
-        self.poll(timeout, || self.run.cloud.droplet(clone.id), is_gone).await?.ok_or_else(|| {
-            let text = format!("{} still exists {} after its deletion", clone.name, format_duration(timeout));
-            Stop::failed(FailureClass::Api, text)
-        })
+    }
+
+    /// Waits, and fails if the lock is lost meanwhile.
+    pub async fn wait(&self, duration: Duration) -> Result<(), Stop> {
+        let end = Instant::now() + duration;
+        while Instant::now() < end {
+            self.check_lock().await?;
+            sleep((end - Instant::now()).min(LOCK_CHECK_INTERVAL)).await;
+        }
+        Ok(())
     }
 }

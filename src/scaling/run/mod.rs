@@ -1,4 +1,13 @@
-//! A running operation: what the work on its droplets shares.
+//! A running operation, whatever its kind.
+//!
+//! [`Run`] is what the work on its droplets shares, and `terms` what it heeds. `start` takes the lock of `lease`. [`DropletWork`] has the
+//! progress and the retried requests for one droplet, and `batch` keeps many of them within the request limits.
+
+pub mod batch;
+pub mod lease;
+mod start;
+mod terms;
+mod work;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -6,10 +15,11 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::{Mutex as AsyncMutex, oneshot};
 use tokio::time::{Instant, timeout};
 
-use super::lease::{Lease, RETRY_AFTER, host_name};
+use self::lease::{Lease, RETRY_AFTER, host_name};
+pub use self::terms::{BackoffScope, Pace, Reads, Terms};
+pub use self::work::DropletWork;
 use super::result::{DropletResult, Stop};
-use super::work::DropletWork;
-use super::{Change, CloneProgress, OperationState, Order, Outcome, Plan, PlanOptions};
+use super::{CloneProgress, OperationState, Order, Outcome, Plan, PlanOptions};
 use crate::cloud::{Cloud, CloudError, ConsistentCloud};
 use crate::cluster::{
     ClusterSpec, Droplet, DropletId, FailureClass, LabelledSeries, Marker, Member, Nonce, Observation, OperationTag,
@@ -23,7 +33,7 @@ pub type Reporter = Arc<dyn Fn(&OperationState) + Send + Sync>;
 
 /// What would remain of the work on a clone if the operation ended now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Remains {
+pub enum Remains {
     /// The create request was sent, and there is no response yet.
     Requested,
     /// The droplet was created, but lists are updated late, so other controllers may not see it.
@@ -33,18 +43,19 @@ pub(super) enum Remains {
 }
 
 /// The observer, and the last observation with the time when it was started.
-pub(super) struct Reader<C> {
+pub struct Reader<C> {
     pub observer: Observer<C>,
     pub last: Option<(Instant, Arc<Observation>)>,
 }
 
 /// A running operation.
-pub(super) struct Run<C> {
+pub struct Run<C> {
     pub cloud: Arc<ConsistentCloud<C>>,
     pub spec: Arc<ClusterSpec>,
     /// The configured policy.
     pub policy: Arc<Policy>,
     pub order: Order,
+    pub terms: Terms,
     pub nonce: Nonce,
     pub reader: AsyncMutex<Reader<C>>,
     /// The last health checks that a clone of a batch has read, and when.
@@ -68,7 +79,7 @@ pub(super) struct Run<C> {
 }
 
 /// Locks a mutex, even if another thread has panicked.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -79,21 +90,11 @@ impl<C: Cloud> Run<C> {
     }
 
     pub fn plan_options(&self) -> PlanOptions<'_> {
-        PlanOptions { own: Some(&self.nonce), force: self.order.is_requested() }
+        PlanOptions { own: Some(&self.nonce), force: self.terms.is_confirmed }
     }
 
     pub fn plan(&self, observation: &Observation, options: PlanOptions<'_>) -> Result<Plan, Refusal> {
         self.order.intent.plan(observation, &self.spec, &self.policy.in_force(observation), options)
-    }
-
-    /// Returns true if it finishes interrupted operations.
-    pub fn is_recovery(&self) -> bool {
-        self.order.intent.is_recovery()
-    }
-
-    /// Returns true if it replaces clones by those of another version.
-    pub fn is_release(&self) -> bool {
-        self.order.intent == Change::Replace.into()
     }
 
     /// Decides about the backoff of the release. Only the first call counts.
@@ -154,7 +155,7 @@ impl<C: Cloud> Run<C> {
         &self,
         work: impl AsyncFnOnce(&DropletWork<'_, C>, &Observation, &Member) -> DropletResult,
     ) -> Result<Vec<DropletResult>, Stop> {
-        let (observation, planned) = self.start().lock_cluster().await?;
+        let (observation, planned) = self.lock_cluster().await?;
         let Some((droplet, member)) = &self.work_on_planned(&planned, &observation).pop() else {
             return Ok(Vec::new());
         };

@@ -11,10 +11,10 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::result::Stop;
-use super::{Phase, Refusal};
 use crate::cloud::{Cloud, CloudError};
 use crate::cluster::{ClusterSpec, DropletId, FailureClass, Lock, Nonce, Problem, elapsed, is_unknown_tag};
+use crate::scaling::result::Stop;
+use crate::scaling::{Phase, Refusal};
 
 /// A lock of this age is renewed.
 const RENEW_AFTER: Duration = Duration::from_secs(Lock::LEASE.as_secs() / 4);

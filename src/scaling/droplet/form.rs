@@ -1,0 +1,138 @@
+//! The two forms in which droplets join and leave a cluster. Only this file chooses between them.
+
+use super::leave::{FormerPlace, Removal};
+use super::{TaggedClone, balancer, jobs};
+use crate::cloud::Cloud;
+use crate::cluster::{ClusterSpec, Droplet, Member, Observation};
+use crate::scaling::result::{Done, HOW_TO_FINISH, Stop};
+use crate::scaling::run::DropletWork;
+
+/// How the droplets of a cluster get their work.
+#[derive(Debug, Clone, Copy)]
+pub enum Form {
+    /// A load balancer sends them requests. It may be missing at the moment.
+    Balancer,
+    /// They fetch jobs as soon as they have booted.
+    Jobs,
+}
+
+impl Form {
+    pub fn of(spec: &ClusterSpec) -> Self {
+        if spec.has_load_balancer() { Self::Balancer } else { Self::Jobs }
+    }
+
+    /// Lets a new clone join the cluster, and waits until it is healthy. Returns a remark if its health is unknown.
+    pub async fn join(
+        self,
+        work: &DropletWork<'_, impl Cloud>,
+        droplet: &Droplet,
+        observation: &Observation,
+    ) -> Result<Option<String>, Stop> {
+        match self {
+            Self::Balancer => balancer::join(work, droplet, observation).await,
+            Self::Jobs => jobs::join(work, droplet).await.map(|()| None),
+        }
+    }
+
+    /// Waits until a droplet that was powered on is in service. Returns a remark if that is not certain.
+    pub async fn resume(
+        self,
+        work: &DropletWork<'_, impl Cloud>,
+        droplet: &Droplet,
+        observation: &Observation,
+    ) -> Result<Option<String>, Stop> {
+        match self {
+            Self::Balancer => balancer::resume(work, droplet, observation).await,
+            Self::Jobs => Ok(None),
+        }
+    }
+
+    /// Returns true if too much load can make most droplets fail their health check. Then more clones may help.
+    pub fn fails_from_overload(self) -> bool {
+        matches!(self, Self::Balancer)
+    }
+
+    /// Ends a removal early, with the clone finishing its work. Returns `None` if the removal can go on now.
+    pub async fn postpone(self, removal: &Removal<'_, impl Cloud>) -> Result<Option<Done>, Stop> {
+        match self {
+            Self::Balancer => Ok(None),
+            Self::Jobs => Box::pin(jobs::postpone(removal)).await,
+        }
+    }
+
+    /// Like [`Self::postpone`], for an addition that is undone. Returns true if the clone is finishing.
+    pub async fn postpone_undoing(self, work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<bool, Stop> {
+        match self {
+            Self::Balancer => Ok(false),
+            Self::Jobs => jobs::postpone_undoing(work, droplet).await,
+        }
+    }
+
+    /// Makes sure that a clone gets no new work, unless it is needed.
+    pub async fn withdraw(self, removal: &mut Removal<'_, impl Cloud>) -> Result<FormerPlace, Stop> {
+        match self {
+            Self::Balancer => balancer::withdraw(removal).await,
+            Self::Jobs => Ok(FormerPlace::of(removal, &*removal.read_if_spare().await?)),
+        }
+    }
+
+    /// Waits until the work that a clone has accepted is done. A worker has done that while it was finishing.
+    pub async fn drain(self, removal: &mut Removal<'_, impl Cloud>, place: &FormerPlace) -> Result<(), Stop> {
+        match self {
+            Self::Balancer => balancer::drain(removal, place).await,
+            Self::Jobs => Ok(()),
+        }
+    }
+
+    /// Fails if stopping a clone that has drained could interrupt work.
+    pub fn require_idle(
+        self,
+        work: &DropletWork<'_, impl Cloud>,
+        clone: &TaggedClone,
+        droplet: &Droplet,
+    ) -> Result<(), Stop> {
+        match self {
+            Self::Balancer => Ok(()),
+            Self::Jobs => jobs::require_idle(work, clone, droplet),
+        }
+    }
+
+    /// Gives a clone work again after its removal was cancelled.
+    pub async fn take_back(self, removal: &Removal<'_, impl Cloud>, observation: Observation) -> Result<(), Stop> {
+        match self {
+            Self::Balancer => balancer::take_back(removal, observation).await,
+            Self::Jobs => Ok(()),
+        }
+    }
+
+    /// Describes what happens to a clone when it is removed.
+    pub fn describe_removal(self, clone: &Member, spec: &ClusterSpec) -> &'static str {
+        match (self, clone.is_off(), clone.attached) {
+            (Self::Jobs, false, _) if spec.lacks_drain() => "It is shut down and deleted with its disk.",
+            (Self::Jobs, false, _) => "It finishes its jobs, and then it is shut down and deleted with its disk.",
+            (Self::Balancer, false, true) => {
+                "It leaves the load balancer, its connections end, and then it is shut down and deleted with its disk."
+            }
+            (Self::Balancer, false, false) => {
+                "It is not behind the load balancer. It is shut down and deleted with its disk."
+            }
+            (Self::Balancer, true, true) => "It is off. It leaves the load balancer and is deleted with its disk.",
+            (_, true, _) => "It is off. It is deleted with its disk.",
+        }
+    }
+
+    /// Adds to an error what remains of a clone that gets no work any more.
+    pub fn explain_unfinished(self, TaggedClone { id, name, tag, .. }: &TaggedClone, stop: Stop) -> Stop {
+        let remains = match (self, &stop) {
+            (Self::Jobs, _) => format!("is still billed. {HOW_TO_FINISH}"),
+            (Self::Balancer, Stop::Failed { .. }) => {
+                format!("has left the load balancer and is still billed. {HOW_TO_FINISH}")
+            }
+            (Self::Balancer, Stop::Refused(_)) => format!(
+                "was being removed. To keep it, power it on, attach it to the load balancer and remove its tag {tag}. \
+                 Otherwise delete it"
+            ),
+        };
+        stop.and(&format!("{name} (droplet {id}) {remains}"))
+    }
+}

@@ -1,0 +1,174 @@
+//! The form of joining and leaving for workers: pass `clone.check`, and finish the jobs before the removal. `cluster::finishing`
+//! explains the tags.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::TaggedClone;
+use super::check::{IfUnrunnable, run_check};
+use super::leave::{FINISHING, Removal};
+use crate::cloud::{Cloud, CloudError};
+use crate::cluster::{
+    ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation, OperationTag, elapsed,
+};
+use crate::hook::{HookCall, HookError};
+use crate::observe::call_for;
+use crate::policy::Refusal;
+use crate::scaling::Phase;
+use crate::scaling::result::{Done, Stop};
+use crate::scaling::run::{DropletWork, Remains};
+
+/// The exit code by which the drain command says that jobs are still running: `EX_TEMPFAIL`.
+const BUSY: i32 = 75;
+
+/// The drain command may run this long, even if `clone.drain_timeout` is shorter.
+const SHORTEST_LIMIT: Duration = Duration::from_secs(60);
+
+pub async fn join(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<(), Stop> {
+    work.enter(Phase::Health);
+    // As the health check, one that cannot run is unknown. That must not stop scaling, and it blocks a release.
+    run_check(work, droplet, IfUnrunnable::Pass).await
+}
+
+/// Returns true if deleting this droplet could interrupt a job.
+fn may_have_jobs(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> bool {
+    let has_run = droplet.status != DropletStatus::New && !droplet.is_off();
+    has_run && !droplet.is_reported_idle(work.run.cloud.clock().now())
+}
+
+/// Returns true if the drain command has to report this droplet idle first. Without one, only a person can have asked for its removal.
+fn must_drain(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> bool {
+    may_have_jobs(work, droplet) && (!work.run.spec.lacks_drain() || droplet.finishing().is_some())
+}
+
+/// Fails if stopping this droplet could interrupt a job. Without a drain command, only a requested removal may do that.
+pub fn require_idle(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone, droplet: &Droplet) -> Result<(), Stop> {
+    // It could take a job between this check and the request. One that is overdue is not waited for.
+    let age = elapsed(clone.since.min(droplet.created_at), work.run.cloud.clock().now());
+    let is_booting = droplet.status == DropletStatus::New && age < work.run.spec.timing.boot;
+    if is_booting {
+        let text = format!("{} is still booting, and can take jobs at any moment", droplet.name);
+        return Err(Stop::failed(FailureClass::Changed, text));
+    }
+    let is_undone = droplet.pending().is_some() && droplet.draining().is_none();
+    if must_drain(work, droplet) || (is_undone && may_have_jobs(work, droplet)) {
+        return Err(Stop::failed(FailureClass::Changed, format!("{} may have jobs by now", droplet.name)));
+    }
+    Ok(())
+}
+
+/// Returns true if a droplet may have booted since it was reported idle. Its workers then run again.
+async fn was_restarted(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<bool, Stop> {
+    let report = droplet.draining().filter(|_| droplet.finishing().is_some() && !droplet.is_off());
+    let Some(report) = report else { return Ok(false) };
+    let actions = work.read(|| work.run.cloud.actions(droplet.id)).await?.unwrap_or_default();
+    Ok(actions.iter().any(|action| action.started_at >= report.at && action.kind != "shutdown"))
+}
+
+/// Marks a clone as finishing instead of removing it. Returns `None` if the removal can go on now.
+pub async fn postpone(removal: &Removal<'_, impl Cloud>) -> Result<Option<Done>, Stop> {
+    let Removal { work, clone, terms, .. } = *removal;
+    let Some(droplet) = work.read_droplet(clone.id).await? else { return Ok(None) };
+    let is_marked = droplet.finishing().is_some();
+    // The undoing of an addition can be interrupted while the clone has both tags.
+    let is_postponed = must_drain(work, &droplet)
+        || (is_marked && droplet.draining().is_none())
+        || was_restarted(work, &droplet).await?;
+    if !is_postponed {
+        return Ok(None);
+    }
+    match clone.require_removable(work.run, &droplet) {
+        // The rest of the removal takes its tag away.
+        Err(_) if terms.is_resumed && !is_marked => return Ok(None),
+        Err(refusal) if !is_marked => return Err(refusal.into()),
+        _ if terms.is_resumed => {}
+        _ => drop(removal.read_if_spare().await?),
+    }
+    mark_finishing(work, &droplet).await?;
+    Ok(Some(Done::new(&clone.name, FINISHING)))
+}
+
+/// Marks a new clone as finishing instead of deleting it. It takes jobs as soon as it has booted, even if it fails its check.
+pub async fn postpone_undoing(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<bool, Stop> {
+    if !may_have_jobs(work, droplet) {
+        return Ok(false);
+    }
+    if work.run.spec.lacks_drain() {
+        return Err(Refusal::NoDrainCommand.into());
+    }
+    mark_finishing(work, droplet).await.map(|()| true)
+}
+
+/// Gives a clone the finishing tag, in place of those of other operations. Waits until lists show that, because the next removal
+/// must not count on this clone.
+async fn mark_finishing(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<(), Stop> {
+    work.enter(Phase::Mark);
+    if droplet.finishing().is_none() {
+        // It is left from a removal that a person has ended.
+        if droplet.has_tag(DRAIN_FAILED_TAG) {
+            work.untag(DRAIN_FAILED_TAG, droplet.id).await?;
+        }
+        work.tag(&work.run.operation_tag(work.index).finishing(), droplet.id).await?;
+    }
+    work.set_remains(Some(Remains::Visible));
+    let is_other = |tag: &&String| OperationTag::is_unfinished(tag) && OperationTag::parse_finishing(tag).is_none();
+    for tag in droplet.tags.iter().filter(is_other) {
+        work.untag(tag, droplet.id).await?;
+    }
+    let is_listed = |seen: &Observation| seen.member(droplet.id).is_none_or(Member::is_finishing);
+    work.read_cluster_until(|seen| {
+        is_listed(seen) || seen.droplet(droplet.id).is_some_and(|it| it.is_reported_idle(seen.at))
+    })
+    .await
+    .map(drop)
+}
+
+/// What the drain command says about a clone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DrainAnswer {
+    /// It can be removed.
+    Idle,
+    /// It has to be asked again.
+    Busy,
+    Failed(HookError),
+}
+
+/// Runs the drain command for a finishing clone once, and stores its answer as a tag. This needs no lock: the removal checks everything
+/// again.
+pub async fn ask_if_idle(cloud: &impl Cloud, spec: &ClusterSpec, droplet: &Droplet) -> Result<DrainAnswer, CloudError> {
+    let limit = spec.clone.drain_timeout.max(SHORTEST_LIMIT);
+    let call = HookCall { limit, has_output: true, ..call_for(droplet, &spec.clone.drain) };
+    // Powering it off is how a person gives its jobs up.
+    let answer = if droplet.is_off() { Ok(String::new()) } else { cloud.hooks().run(call).await };
+    let had_failed = droplet.has_tag(DRAIN_FAILED_TAG);
+    match answer {
+        Ok(_) => report_idle(cloud, spec, droplet).await,
+        Err(HookError::Failed { code: Some(BUSY), .. }) if had_failed => {
+            cloud.untag_droplet(DRAIN_FAILED_TAG, droplet.id).await?;
+            Ok(DrainAnswer::Busy)
+        }
+        // The time in the finishing tag shows a timeout.
+        Err(HookError::Failed { code: Some(BUSY), .. } | HookError::TimedOut) => Ok(DrainAnswer::Busy),
+        Err(error) => {
+            if !had_failed {
+                cloud.add_tag(DRAIN_FAILED_TAG, droplet.id).await?;
+            }
+            Ok(DrainAnswer::Failed(error))
+        }
+    }
+}
+
+async fn report_idle(cloud: &impl Cloud, spec: &ClusterSpec, asked: &Droplet) -> Result<DrainAnswer, CloudError> {
+    // The command may have run for hours.
+    let droplet = cloud.droplet(asked.id).await?;
+    let is_unchanged =
+        droplet.finishing() == asked.finishing() && (droplet.is_off() || !asked.is_off()) && !droplet.is_kept(spec);
+    let Some(operation) = droplet.finishing().filter(|_| is_unchanged) else { return Ok(DrainAnswer::Busy) };
+    if droplet.draining().is_none() {
+        // A droplet that is off takes jobs again if it is powered on, so its report is dated as expired.
+        let at = if droplet.is_off() { Timestamp::UNIX_EPOCH } else { cloud.clock().now() };
+        cloud.add_tag(&OperationTag { at, ..operation }.draining(), droplet.id).await?;
+    }
+    Ok(DrainAnswer::Idle)
+}

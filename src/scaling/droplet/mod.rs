@@ -1,0 +1,26 @@
+//! The steps on one droplet, of which operations are composed. None of them asks which operation calls it: the caller passes a value.
+//!
+//! | file | has |
+//! |---|---|
+//! | `join`, `creation` | an addition: create, boot, get work, or be undone |
+//! | `leave`, `minimum`, `deletion` | a removal, which ends as gone or finishing, and what it checks on the way |
+//! | `ownership` | the checks that a clone is still ours to add or remove |
+//! | `form` | the choice between `balancer` and `jobs`, the two forms of joining and leaving |
+//! | `check` | `clone.check`, which both forms run |
+//! | `outside`, `power` | a droplet that stays, but is out of service for a while |
+
+pub mod balancer;
+mod check;
+pub mod creation;
+mod deletion;
+mod form;
+pub mod jobs;
+pub mod join;
+pub mod leave;
+mod minimum;
+pub mod outside;
+mod ownership;
+pub mod power;
+
+pub use form::Form;
+pub use ownership::TaggedClone;

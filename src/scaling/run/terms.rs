@@ -1,0 +1,39 @@
+//! The terms on which an operation runs. Each kind chooses its own, so that the shared steps need not know who calls them.
+
+/// What an operation heeds, reads and delays.
+#[derive(Debug, Clone, Copy)]
+pub struct Terms {
+    /// True if a person has confirmed it. Then the cooldown, a pause and a backoff were only warnings.
+    pub is_confirmed: bool,
+    /// True if its driver has just planned it, so that it can take the lock at once.
+    pub is_planned: bool,
+    pub reads: Reads,
+    pub pace: Pace,
+    pub backoff: BackoffScope,
+}
+
+/// What an operation reads with the cluster.
+#[derive(Debug, Clone, Copy)]
+pub enum Reads {
+    Droplets,
+    /// Also the health checks, which say whether a droplet can be spared.
+    Health,
+    /// Also what the start of a release checks, until the plan is final.
+    Release,
+}
+
+/// How the work on many clones uses the request limits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pace {
+    AtOnce,
+    /// The clones start one after another and share observations, so that requests are left for scaling.
+    Spread,
+}
+
+/// The backoff that a failure of the operation starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BackoffScope {
+    Scaling,
+    /// A release has its own, so that it never delays scaling, and scaling never delays it.
+    Release,
+}
