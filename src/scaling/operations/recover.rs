@@ -12,8 +12,8 @@ use super::down::marked_removal_requests;
 use super::replace::is_broken;
 use crate::cloud::Cloud;
 use crate::cluster::{
-    Droplet, DropletId, DropletStatus, FailureClass, Member, Observation, OperationTag, Release, elapsed, legacy,
-    parse_replaces,
+    Droplet, DropletId, DropletStatus, FailureClass, Member, Observation, OperationTag, Release, Stage, elapsed,
+    legacy, parse_replaces,
 };
 use crate::policy::{Refusal, ScalingAction};
 use crate::release::Rollout;
@@ -88,31 +88,18 @@ impl<C: Cloud> Run<C> {
         for clone in clones.iter().filter(|clone| legacy::is_marked(clone)) {
             self.add_missing_tags(clone.id).await?;
         }
-        let work = self.work_on(clones.iter().map(|clone| (Some(clone.id), clone.name.clone())));
+        let work = self.work_on_planned(&planned, &observation);
         let (mut additions, mut removals, mut rolling) = (Vec::new(), Vec::new(), Vec::new());
         let rollout = Rollout::running(&observation, &self.spec, &self.policy);
         let is_wanted = |new: &&Member| rollout.as_ref().is_some_and(|rollout| rollout.has_target(new));
         let released: Vec<DropletId> = observation.replacements().filter(is_wanted).map(|new| new.droplet.id).collect();
-        for (work, droplet) in work.into_iter().zip(&clones) {
-            // A clone whose addition was being undone has both tags: then the removal continues.
-            let draining = droplet.draining().map(|operation| (operation.draining(), operation.at));
-            let pending = || Some((droplet.pending_tag()?.clone(), droplet.pending()?.at));
-            let is_removal = draining.is_some() || droplet.finishing().is_some();
-            let Some((tag, since)) = draining.or_else(pending) else {
-                rolling.extend(observation.member(droplet.id).map(|member| (work, member)));
-                continue;
-            };
-            let clone = TaggedClone {
-                id: droplet.id,
-                name: droplet.name.clone(),
-                tag,
-                since,
-                may_lack_cluster_tag: observation.leaves_by_tag(&self.spec) || legacy::is_marked(droplet),
-            };
-            if is_removal {
-                removals.push((work, clone));
-            } else {
-                additions.push((work, clone));
+        for (work, member) in work {
+            match (member.stage(), self.tagged(&member.droplet, &observation)) {
+                (Stage::Creating | Stage::Joining, Some(clone)) => additions.push((work, clone)),
+                (Stage::Leaving | Stage::Abandoned, Some(clone)) => removals.push((work, clone)),
+                (Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing, _) | (_, None) => {
+                    rolling.push((work, member));
+                }
             }
         }
         let observation = &observation;
@@ -136,6 +123,14 @@ impl<C: Cloud> Run<C> {
         results.extend(self.remove_all(removals, RemovalTerms::RESUMED, Duration::MAX).await);
         self.delete_leaving_tag(&clones).await;
         Ok(results)
+    }
+
+    /// Returns a clone with the tag of its unfinished operation. If it has both, its addition was being undone, and the removal continues.
+    fn tagged(&self, droplet: &Droplet, observation: &Observation) -> Option<TaggedClone> {
+        let draining = droplet.draining().map(|operation| (operation.draining(), operation.at));
+        let (tag, since) = draining.or_else(|| Some((droplet.pending_tag()?.clone(), droplet.pending()?.at)))?;
+        let may_lack_cluster_tag = observation.leaves_by_tag(&self.spec) || legacy::is_marked(droplet);
+        Some(TaggedClone { id: droplet.id, name: droplet.name.clone(), tag, since, may_lack_cluster_tag })
     }
 
     /// Completes the tags of a clone of version `2f7c62e`, so that it is one of ours from now on.
