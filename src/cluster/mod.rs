@@ -61,5 +61,5 @@ pub use tags::tag::{
     DETACHED_TAG, Lock, Marker, Nonce, OperationTag, PROTECT_TAG, Pause, is_reserved_tag, is_unknown_tag,
     ownership_tag, owning_cluster, power_on_tag,
 };
-pub(crate) use tags::tag::{DRAIN_FAILED_TAG, MAX_TAG_LENGTH, ROLLING_TAG, SERVING};
+pub(crate) use tags::tag::{DRAIN_FAILED_TAG, MAX_TAG_LENGTH, REHEARSAL_TAG, ROLLING_TAG, SERVING};
 pub use time::{Reading, elapsed};

@@ -286,6 +286,12 @@ mod tests {
     }
 
     #[test]
+    fn the_tag_of_a_rehearsal_names_no_group() {
+        let groups = resources(&[&["dropscale-rehearsal"], &["dropscale-rehearsal"]]).groups();
+        assert_eq!(groups.into_iter().map(|group| group.id).collect::<Vec<_>>(), [GroupId::Others]);
+    }
+
+    #[test]
     fn each_droplet_is_listed_once_by_load_balancer_then_pool_then_tag() {
         let node: &[&str] = &["k8s", "k8s:worker"];
         let mut all = resources(&[

@@ -35,6 +35,9 @@ pub(crate) const ROLLING_TAG: &str = "dropscale-rolling";
 /// The drain command of this clone failed when it last ran.
 pub(crate) const DRAIN_FAILED_TAG: &str = "dropscale-drain-failed";
 
+/// The clone of a rehearsal gets it, to measure how soon it appears.
+pub(crate) const REHEARSAL_TAG: &str = "dropscale-rehearsal";
+
 /// The start of the tag that a clone gets before the last check of its removal.
 const LAST_CHECK: &str = "dropscale-check:";
 
@@ -49,7 +52,7 @@ pub const DETACHED_TAG: &str = "dropscale-detached";
 pub fn is_reserved_tag(tag: &str) -> bool {
     let starts = ["dropscale:", "dropscale-release:", RECORD, REPLACES, SERVING, SEEN, LOG, LAST_CHECK, "scaling-"];
     starts.iter().any(|start| tag.starts_with(start))
-        || [DETACHED_TAG, DRAIN_FAILED_TAG, RETIRED_TAG, ROLLING_TAG].contains(&tag)
+        || [DETACHED_TAG, DRAIN_FAILED_TAG, REHEARSAL_TAG, RETIRED_TAG, ROLLING_TAG].contains(&tag)
 }
 
 /// The tag of the clones that dropscale created for a cluster. It is set in the create request and never removed.

@@ -14,11 +14,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{Assumption, Detail, Word};
 use crate::cloud::digitalocean::{AcceptedWrite, Client};
 use crate::cloud::{ActionId, Cloud, Result};
-use crate::cluster::{DropletId, LoadBalancer};
+use crate::cluster::{DropletId, LoadBalancer, REHEARSAL_TAG};
 use crate::doctor::rehearse::{Durations, Step};
 
-/// Only the clone of a rehearsal gets it. If it is left behind, the next rehearsal deletes it.
-const TAG: &str = "dropscale-rehearsal";
 const ASSUMED_LAG: Duration = Duration::from_secs(60);
 const MAX_WAIT: Duration = Duration::from_secs(120);
 const ANSWERS_IN_A_ROW: u32 = 10;
@@ -76,22 +74,26 @@ impl LagMeter {
 
     /// Tags the clone, and measures the reads that show it. Ends when the clone is no longer needed. Call [`Self::clean_up`] afterwards.
     pub async fn measure_tag(&self, client: &Client, id: DropletId) {
-        let added = client.add_tag(TAG, id).await;
+        let added = client.add_tag(REHEARSAL_TAG, id).await;
         let at = Instant::now();
         self.is_tag_usable
             .set(added.as_ref().map_or_else(|error| error.is_not_found().then_some(false), |()| Some(true)));
         if added.is_ok() {
             futures::join!(
-                self.measure(BY_ID, at, async || Ok(client.droplet(id).await?.has_tag(TAG))),
-                self.measure(LISTS, at, async || Ok(client.droplets(TAG).await?.iter().any(|it| it.id == id))),
-                self.measure(TAG_COUNTS, at, async || Ok(client.count_tagged(TAG).await? > 0)),
+                self.measure(BY_ID, at, async || Ok(client.droplet(id).await?.has_tag(REHEARSAL_TAG))),
+                self.measure(LISTS, at, async || Ok(client
+                    .droplets(REHEARSAL_TAG)
+                    .await?
+                    .iter()
+                    .any(|it| it.id == id))),
+                self.measure(TAG_COUNTS, at, async || Ok(client.count_tagged(REHEARSAL_TAG).await? > 0)),
             );
         }
         self.finish().await;
     }
 
     pub async fn clean_up(client: &Client) {
-        let _ = timeout(CLEAN_UP_TIMEOUT, client.delete_tag(TAG)).await;
+        let _ = timeout(CLEAN_UP_TIMEOUT, client.delete_tag(REHEARSAL_TAG)).await;
     }
 
     /// Waits for the measurements that have started.
