@@ -50,16 +50,19 @@ pub use resources::load_balancer::{Health, HealthCheck, LoadBalancer, LoadBalanc
 pub use spec::{CloneSpec, ClusterSpec, LogSource, Timing};
 pub(crate) use stage::{Absence, Stage};
 pub use tags::backoff::{Backoff, FailureClass};
+pub use tags::cooldown::{Marker, Pause};
+pub(crate) use tags::fields::MAX_TAG_LENGTH;
 pub use tags::legacy;
 pub use tags::limits::TemporaryLimits;
+pub use tags::lock::Lock;
 pub use tags::lost::LostTags;
+pub use tags::operation::{Nonce, OperationTag};
 pub use tags::presence::Presence;
 pub use tags::scalings::{RecordedReason, ScalingRecord};
 #[doc(hidden)]
 pub use tags::scalings::{RecordedReason as LoggedReason, ScalingRecord as LogEntry};
 pub use tags::tag::{
-    DETACHED_TAG, Lock, Marker, Nonce, OperationTag, PROTECT_TAG, Pause, is_reserved_tag, is_unknown_tag,
-    ownership_tag, owning_cluster, power_on_tag,
+    DETACHED_TAG, PROTECT_TAG, is_reserved_tag, is_unknown_tag, ownership_tag, owning_cluster, power_on_tag,
 };
-pub(crate) use tags::tag::{DRAIN_FAILED_TAG, MAX_TAG_LENGTH, REHEARSAL_TAG, ROLLING_TAG, SERVING};
+pub(crate) use tags::tag::{DRAIN_FAILED_TAG, REHEARSAL_TAG, ROLLING_TAG, SERVING};
 pub use time::{Reading, elapsed};

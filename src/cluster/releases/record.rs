@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::cluster::tags::tag::{MAX_TAG_LENGTH, host_label, parse_unix_seconds};
+use crate::cluster::tags::fields::{MAX_TAG_LENGTH, host_label, parse_unix_seconds};
 use crate::cluster::{Release, ReleaseState, Verdict, Version};
 
 /// The start of the tag.

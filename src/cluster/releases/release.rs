@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::cluster::tags::tag::parse_unix_seconds;
+use crate::cluster::tags::fields::parse_unix_seconds;
 use crate::cluster::{ClusterSpec, Droplet, DropletId, Responses};
 
 /// The tag of a base droplet that a release has taken out of the load balancer.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::tag::parse_unix_seconds;
+use super::fields::parse_unix_seconds;
 use crate::cluster::{Timing, elapsed, plural};
 
 /// The kind of failure of an operation.

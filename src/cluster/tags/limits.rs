@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::tag::parse_unix_seconds;
+use super::fields::parse_unix_seconds;
 use crate::cluster::elapsed;
 
 /// Limits that end by themselves.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::tag::{host_label, parse_unix_seconds};
+use super::fields::{host_label, parse_unix_seconds};
 use crate::cluster::elapsed;
 
 /// The start of the tag.

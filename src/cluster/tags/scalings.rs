@@ -9,7 +9,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
-use super::tag::{host_label, parse_unix_seconds};
+use super::fields::{host_label, parse_unix_seconds};
 use crate::cluster::{Busy, Metric, elapsed};
 
 /// The start of the tag.
