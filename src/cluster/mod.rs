@@ -39,7 +39,7 @@ pub use name::{PrefixError, check_prefix, clone_number, free_clone_names};
 pub use observation::{MAX_NEW_DROPLETS, Observation};
 pub use problem::Problem;
 pub use releases::record::{ReleaseKind, ReleaseRecord};
-pub(crate) use releases::release::{RETIRED_TAG, deploying_tag};
+pub(crate) use releases::release::deploying_tag;
 pub use releases::release::{
     Release, ReleaseState, Trial, Version, parse_releasing, parse_replaces, releasing_tag, replaces_tag,
 };
@@ -52,6 +52,9 @@ pub(crate) use stage::{Absence, Stage};
 pub use tags::backoff::{Backoff, FailureClass};
 pub use tags::cooldown::{Marker, Pause};
 pub(crate) use tags::fields::MAX_TAG_LENGTH;
+#[doc(hidden)]
+pub use tags::kind::tags_markdown;
+pub(crate) use tags::kind::{Remover, Sign, TagKind};
 pub use tags::legacy;
 pub use tags::limits::TemporaryLimits;
 pub use tags::lock::Lock;
@@ -61,8 +64,8 @@ pub use tags::presence::Presence;
 pub use tags::scalings::{RecordedReason, ScalingRecord};
 #[doc(hidden)]
 pub use tags::scalings::{RecordedReason as LoggedReason, ScalingRecord as LogEntry};
-pub use tags::tag::{
-    DETACHED_TAG, PROTECT_TAG, is_reserved_tag, is_unknown_tag, ownership_tag, owning_cluster, power_on_tag,
-};
-pub(crate) use tags::tag::{DRAIN_FAILED_TAG, REHEARSAL_TAG, ROLLING_TAG, SERVING};
+pub use tags::table::{DETACHED_TAG, PROTECT_TAG};
+pub(crate) use tags::table::{DRAIN_FAILED_TAG, REHEARSAL_TAG, RETIRED_TAG, ROLLING_TAG, SERVING};
+pub(crate) use tags::tag::{Tag, TagTime, TagValue};
+pub use tags::tag::{is_reserved_tag, is_unknown_tag, ownership_tag, owning_cluster, power_on_tag};
 pub use time::{Reading, elapsed};

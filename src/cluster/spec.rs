@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Backoff, Droplet, Lock, Marker, Pause, Release, TemporaryLimits, ownership_tag, parse_releasing};
+use super::{Droplet, ownership_tag};
 
 /// A cluster, as configured.
 #[derive(Debug, Clone, PartialEq)]
@@ -77,24 +77,6 @@ impl ClusterSpec {
     #[must_use]
     pub fn ownership_tag(&self) -> String {
         ownership_tag(&self.tag, &self.clone_prefix)
-    }
-
-    /// Stands for the clone prefix in the backoff of a release. No clone prefix contains `_`.
-    pub(crate) fn release_prefix(&self) -> String {
-        format!("{}_release", self.clone_prefix)
-    }
-
-    /// Returns true for the tags that only a base droplet gets.
-    #[must_use]
-    pub fn is_base_tag(&self, tag: &str) -> bool {
-        let prefix = &self.clone_prefix;
-        Marker::parse(prefix, tag).is_some()
-            || Lock::parse(prefix, tag).is_some()
-            || Backoff::parse(prefix, tag).is_some()
-            || Pause::parse(prefix, tag).is_some()
-            || TemporaryLimits::parse(prefix, tag).is_some()
-            || Release::parse(prefix, tag).is_some()
-            || parse_releasing(prefix, tag).is_some()
     }
 
     /// Returns true if this droplet has the name or id of the base droplet.

@@ -2,7 +2,8 @@
 //!
 //! Match on it without a wildcard, so that the compiler names every place that a new stage concerns.
 
-use super::{DETACHED_TAG, Droplet, DropletStatus, Member, RETIRED_TAG, ROLLING_TAG, Role};
+use super::tags::operation::binding_value;
+use super::{DETACHED_TAG, Droplet, DropletStatus, Member, RETIRED_TAG, ROLLING_TAG, Role, TagValue};
 
 /// The stage of a droplet. Operation tags take precedence over the status, and only count on clones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,7 +44,13 @@ pub(crate) enum Absence {
 impl Stage {
     /// Returns the stage that the operation tags give a clone, if it has any.
     pub(crate) fn of_operation(clone: &Droplet) -> Option<Self> {
-        match (clone.pending().is_some(), clone.draining().is_some(), clone.finishing().is_some()) {
+        let (mut is_pending, mut is_draining, mut is_finishing) = (false, false, false);
+        for value in clone.tags.iter().filter_map(|tag| binding_value(tag)) {
+            is_pending |= matches!(value, TagValue::Pending(_) | TagValue::Adding(_));
+            is_draining |= matches!(value, TagValue::Draining(_));
+            is_finishing |= matches!(value, TagValue::Finishing(_));
+        }
+        match (is_pending, is_draining, is_finishing) {
             (false, false, false) => None,
             (true, false, false) if clone.status == DropletStatus::New => Some(Self::Creating),
             (true, false, false) => Some(Self::Joining),

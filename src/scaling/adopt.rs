@@ -1,10 +1,7 @@
 //! Makes a droplet one of the cluster's clones, with the ownership tag that clones have.
 
 use crate::cloud::{Cloud, CloudError};
-use crate::cluster::legacy::LEAVING;
-use crate::cluster::{
-    ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletId, Observation, OperationTag, Role, owning_cluster, parse_replaces,
-};
+use crate::cluster::{ClusterSpec, Droplet, DropletId, Observation, Remover, Role, Tag, owning_cluster};
 
 /// Why a droplet was not adopted.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -32,13 +29,7 @@ pub fn check_adoptable(droplet: &Droplet, base: Option<DropletId>, spec: &Cluste
 /// Returns the tags of unfinished operations. They must not stay on an adopted droplet: dropscale would finish the operation, and
 /// might delete the droplet.
 pub fn operation_tags(droplet: &Droplet) -> impl Iterator<Item = &String> {
-    let is_operation = |tag: &&String| {
-        OperationTag::is_unfinished(tag)
-            || parse_replaces(tag).is_some()
-            || tag.starts_with(LEAVING)
-            || *tag == DRAIN_FAILED_TAG
-    };
-    droplet.tags.iter().filter(is_operation)
+    droplet.tags.iter().filter(|tag| Tag::parse(tag).is_some_and(|tag| tag.kind.is_removed_by(Remover::Adopt)))
 }
 
 /// Removes the tags of unfinished operations, makes sure that they are gone, and only then adds the ownership tag. That tag must

@@ -6,10 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use shell_words::quote;
 
-use crate::cluster::releases::record::RECORD;
-use crate::cluster::tags::presence::SEEN;
 use crate::cluster::{
-    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool, Presence, SERVING,
+    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool, Sign, Tag, TagKind, TagValue,
     is_reserved_tag, owning_cluster,
 };
 
@@ -183,12 +181,13 @@ impl Resources {
         if let Some(pool) = self.pools.iter().find(|pool| holds(&|droplet| pool.members.contains_key(&droplet.id))) {
             return Some(Manager::Pool(pool.clone()));
         }
-        let is_ours = |tag: &String| {
-            owning_cluster(tag).is_some() || [SEEN, RECORD, SERVING].iter().any(|it| tag.starts_with(it))
-        };
+        let is_ours = |tag: &String| TagKind::of(tag).is_some_and(|kind| kind.shows(Sign::Managed));
         let tags = droplets.iter().flat_map(|droplet| &droplet.tags);
-        let newest =
-            tags.filter_map(|tag| Presence::parse(tag.split(':').nth(1)?, tag)).max_by_key(|it| (it.at, !it.is_on));
+        let presences = tags.filter_map(|tag| match Tag::parse(tag)?.value {
+            TagValue::Presence(presence) => Some(presence),
+            _ => None,
+        });
+        let newest = presences.max_by_key(|it| (it.at, !it.is_on));
         let host = newest.filter(|presence| presence.is_alive(self.at)).map(|presence| presence.host);
         holds(&|droplet| droplet.tags.iter().any(is_ours)).then_some(Manager::Dropscale(host))
     }
@@ -270,7 +269,7 @@ impl Group {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::Health;
+    use crate::cluster::{Health, Presence};
 
     fn resources(tags: &[&[&str]]) -> Resources {
         let droplet = |(id, tags): (u64, &&[&str])| {

@@ -9,10 +9,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::cluster::tags::fields::{MAX_TAG_LENGTH, host_label, parse_unix_seconds};
-use crate::cluster::{Release, ReleaseState, Verdict, Version};
-
-/// The start of the tag.
-pub(crate) const RECORD: &str = "dropscale-deploy:";
+use crate::cluster::{Release, ReleaseState, Tag, TagValue, Verdict, Version};
 
 /// What a person asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -117,7 +114,11 @@ impl ReleaseRecord {
     /// Parses a tag that belongs to this clone prefix.
     #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        let mut parts = tag.strip_prefix(RECORD)?.strip_prefix(prefix)?.strip_prefix(':')?.split(':');
+        if let TagValue::ReleaseRecord(record) = Tag::of(prefix, tag)?.value { Some(record) } else { None }
+    }
+
+    pub(crate) fn from_fields(fields: &str) -> Option<Self> {
+        let mut parts = fields.split(':');
         let origin = parse_unix_seconds(parts.next()?)?;
         let (id, number) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
         let (at, word) = (parse_unix_seconds(parts.next()?)?, parts.next()?);
@@ -146,7 +147,7 @@ impl ReleaseRecord {
         let version = |version: &Version| format!("{}:{}", version.image, version.size);
         let options = [(self.retires_base, 'r'), (self.returns_base, 'a'), (self.is_strict, 's')];
         let parts = [
-            format!("{RECORD}{prefix}:{}:{}:{}", self.origin.as_second(), self.id, self.number),
+            format!("dropscale-deploy:{prefix}:{}:{}:{}", self.origin.as_second(), self.id, self.number),
             format!("{}:{}:{}", self.at.as_second(), self.kind.word(), version(&self.version)),
             self.previous.as_ref().map_or_else(|| ":".to_owned(), version),
             self.base_image.map(|image| image.to_string()).unwrap_or_default(),

@@ -1,14 +1,5 @@
 //! Releases: the image and size of a cluster's clones. The one in use is a tag on the base droplet, so that every machine creates the same
 //! clones, whatever its configuration says. Without this tag the configuration counts.
-//!
-//! | tag | on | means |
-//! |---|---|---|
-//! | `dropscale-release:<prefix>:<number>:<state>:<image>:<size>:<image>:<size>` | base | the version in use and the other one; the highest number counts |
-//! | `dropscale:deploying:<prefix>:<number>:<unix>` | base | clones are being replaced. Earlier versions of dropscale change nothing meanwhile |
-//! | `dropscale:releasing:<prefix>:<number>:<unix>` | base | the same, from a version that keeps no [`crate::cluster::ReleaseRecord`] |
-//! | `dropscale:backoff:<prefix>_release:…` | base | steps of the release failed. Unlike the cluster's backoff, it does not delay scaling |
-//! | `dropscale-retired` | base | a release took it out of the load balancer |
-//! | `dropscale-replaces:<droplet>:<unix>` | clone | it takes the place of this droplet |
 
 use std::collections::BTreeMap;
 
@@ -16,10 +7,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::cluster::tags::fields::parse_unix_seconds;
-use crate::cluster::{ClusterSpec, Droplet, DropletId, Responses};
-
-/// The tag of a base droplet that a release has taken out of the load balancer.
-pub(crate) const RETIRED_TAG: &str = "dropscale-retired";
+use crate::cluster::{ClusterSpec, Droplet, DropletId, Responses, Tag, TagValue};
 
 /// What a clone is created from.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -82,7 +70,11 @@ impl Release {
     /// Parses a tag that belongs to this clone prefix.
     #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        let mut parts = tag.strip_prefix("dropscale-release:")?.strip_prefix(prefix)?.strip_prefix(':')?.split(':');
+        if let TagValue::Release(release) = Tag::of(prefix, tag)?.value { Some(release) } else { None }
+    }
+
+    pub(crate) fn from_fields(fields: &str) -> Option<Self> {
+        let mut parts = fields.split(':');
         let number = parts.next()?.parse().ok()?;
         let word = parts.next()?;
         let (state, _) = ReleaseState::ALL.into_iter().find(|(_, known)| *known == word)?;
@@ -142,25 +134,28 @@ pub fn releasing_tag(prefix: &str, number: u32, at: Timestamp) -> String {
 /// Parses the tag of a running release, in both forms.
 #[must_use]
 pub fn parse_releasing(prefix: &str, tag: &str) -> Option<(u32, Timestamp)> {
-    let rest = tag.strip_prefix("dropscale:deploying:").or_else(|| tag.strip_prefix("dropscale:releasing:"))?;
-    let rest = rest.strip_prefix(prefix)?.strip_prefix(':')?;
-    let (number, at) = rest.split_once(':')?;
-    Some((number.parse().ok()?, parse_unix_seconds(at)?))
+    if let TagValue::Releasing(number, at) = Tag::of(prefix, tag)?.value { Some((number, at)) } else { None }
 }
 
-/// The start of [`replaces_tag`].
-pub(crate) const REPLACES: &str = "dropscale-replaces:";
+pub(crate) fn running_from_fields(fields: &str) -> Option<(u32, Timestamp)> {
+    let (number, at) = fields.split_once(':')?;
+    Some((number.parse().ok()?, parse_unix_seconds(at)?))
+}
 
 /// The tag of a clone that takes the place of this droplet.
 #[must_use]
 pub fn replaces_tag(droplet: DropletId, at: Timestamp) -> String {
-    format!("{REPLACES}{droplet}:{}", at.as_second())
+    format!("dropscale-replaces:{droplet}:{}", at.as_second())
 }
 
 /// Parses [`replaces_tag`].
 #[must_use]
 pub fn parse_replaces(tag: &str) -> Option<(DropletId, Timestamp)> {
-    let (droplet, at) = tag.strip_prefix(REPLACES)?.split_once(':')?;
+    if let TagValue::Replaces(droplet, at) = Tag::parse(tag)?.value { Some((droplet, at)) } else { None }
+}
+
+pub(crate) fn replaces_from_fields(fields: &str) -> Option<(DropletId, Timestamp)> {
+    let (droplet, at) = fields.split_once(':')?;
     Some((DropletId(droplet.parse().ok()?), parse_unix_seconds(at)?))
 }
 

@@ -1,7 +1,8 @@
 //! Which version a cluster uses, and which of its droplets run what.
 
 use crate::cluster::{
-    ClusterSpec, DropletId, Image, Member, Observation, Problem, Release, ReleaseRecord, ReleaseState, Role, Version,
+    ClusterSpec, DropletId, Image, Member, Observation, Problem, Release, ReleaseRecord, ReleaseState, Role, Tag,
+    TagValue, Version,
 };
 
 impl Observation {
@@ -76,8 +77,11 @@ impl Observation {
             let images = [&release.in_use, &release.other].into_iter().filter_map(|version| self.image(version.image));
             let newest = images.filter(|image| self.is_of_base(image)).max_by_key(|image| (image.created_at, image.id));
             let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
-            let running = tags.filter_map(|tag| crate::cluster::parse_releasing(tag.split(':').nth(2)?, tag));
-            let started_at = running.map(|(_, at)| at).min();
+            let running = tags.filter_map(|tag| match Tag::parse(tag)?.value {
+                TagValue::Releasing(_, at) => Some(at),
+                _ => None,
+            });
+            let started_at = running.min();
             let (base_image, origin) = (newest.map(|image| image.id), last.map_or(self.at, |record| record.origin));
             Some(ReleaseRecord { origin, base_image, ..ReleaseRecord::implied(release, started_at.unwrap_or(self.at)) })
         })

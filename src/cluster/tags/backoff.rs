@@ -7,7 +7,8 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::fields::parse_unix_seconds;
-use crate::cluster::{Timing, elapsed, plural};
+use super::tag::OF_RELEASE;
+use crate::cluster::{Tag, TagValue, Timing, elapsed, plural};
 
 /// The kind of failure of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -91,8 +92,16 @@ impl Backoff {
     /// Parses a tag that belongs to this clone prefix. Ignores what other versions append.
     #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        let rest = tag.strip_prefix("dropscale:backoff:")?.strip_prefix(prefix)?.strip_prefix(':')?;
-        let mut parts = rest.split(':');
+        let tag = Tag::parse(tag)?;
+        match tag.value {
+            TagValue::Backoff(backoff) if tag.prefix == Some(prefix) => Some(backoff),
+            TagValue::ReleaseBackoff(backoff) if tag.prefix == prefix.strip_suffix(OF_RELEASE) => Some(backoff),
+            _ => None,
+        }
+    }
+
+    pub(super) fn from_fields(fields: &str) -> Option<Self> {
+        let mut parts = fields.split(':');
         let until = parse_unix_seconds(parts.next()?)?;
         let failures = parts.next()?.parse().ok()?;
         let word = parts.next()?;

@@ -5,8 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::fields::parse_unix_seconds;
-use crate::cluster::elapsed;
+use crate::cluster::{Tag, TagValue, elapsed};
 
 /// The marker of `scale.go`, which starts the cooldown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -19,8 +18,7 @@ impl Marker {
     /// Parses a tag that belongs to this clone prefix.
     #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        let at = parse_unix_seconds(tag.strip_prefix("scaling-")?.strip_prefix(prefix)?.strip_prefix('-')?)?;
-        Some(Self { at })
+        if let TagValue::Marker(marker) = Tag::of(prefix, tag)?.value { Some(marker) } else { None }
     }
 
     /// The tag of this marker.
@@ -56,8 +54,7 @@ impl Pause {
     /// Parses a tag that belongs to this clone prefix.
     #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        let until = tag.strip_prefix("dropscale:pause:")?.strip_prefix(prefix)?.strip_prefix(':')?;
-        Some(Self { until: parse_unix_seconds(until)? })
+        if let TagValue::Pause(pause) = Tag::of(prefix, tag)?.value { Some(pause) } else { None }
     }
 
     /// The tag of this pause.

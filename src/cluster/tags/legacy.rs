@@ -1,15 +1,13 @@
 //! Tags of version `2f7c62e`. It recognised clones by their names, so its clones have no ownership tag. The tags of its unfinished
 //! operations prove that a clone is ours: only dropscale writes them, and only to clones.
 
-use crate::cluster::{ClusterSpec, Droplet, Nonce, OperationTag, clone_number, owning_cluster};
-
-/// The start of [`leaving_tag`].
-pub(crate) const LEAVING: &str = "dropscale:leaving:";
+use super::operation::binding_value;
+use crate::cluster::{ClusterSpec, Droplet, Nonce, OperationTag, TagValue, clone_number, owning_cluster};
 
 /// The tag of a clone that has lost the cluster's tag, and with it its place behind the load balancer, and is being removed.
 #[must_use]
 pub fn leaving_tag(cluster_tag: &str) -> String {
-    format!("{LEAVING}{cluster_tag}")
+    format!("dropscale:leaving:{cluster_tag}")
 }
 
 /// Returns true if an operation of version `2f7c62e` adds or removes this droplet. The tags of later releases have longer nonces: if
@@ -21,7 +19,7 @@ fn is_in_operation(droplet: &Droplet) -> bool {
 /// Returns true if the droplet may have tags that only version `2f7c62e` writes.
 #[must_use]
 pub fn is_marked(droplet: &Droplet) -> bool {
-    is_in_operation(droplet) || droplet.tags.iter().any(|tag| tag.starts_with(LEAVING))
+    is_in_operation(droplet) || droplet.tags.iter().any(|tag| matches!(binding_value(tag), Some(TagValue::Leaving)))
 }
 
 /// Returns the tags that a clone lacks because an operation of version `2f7c62e` is unfinished. With them, it looks as if a later

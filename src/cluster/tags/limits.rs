@@ -1,16 +1,12 @@
 //! Limits that a person has set for a while. They apply on every machine. Earlier releases cannot read the tag and change nothing until it
 //! is gone, because they would undo the limits.
-//!
-//! | tag | on | means |
-//! |---|---|---|
-//! | `dropscale:limits:<prefix>:<unix>:<until>:<min>:<max>` | base | these limits apply until then; the newest counts. An empty one is open |
 
 use std::time::Duration;
 
 use jiff::Timestamp;
 
 use super::fields::parse_unix_seconds;
-use crate::cluster::elapsed;
+use crate::cluster::{Tag, TagValue, elapsed};
 
 /// Limits that end by themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,7 +43,11 @@ impl TemporaryLimits {
     /// Parses a tag that belongs to this clone prefix.
     #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        let mut parts = tag.strip_prefix("dropscale:limits:")?.strip_prefix(prefix)?.strip_prefix(':')?.split(':');
+        if let TagValue::Limits(limits) = Tag::of(prefix, tag)?.value { Some(limits) } else { None }
+    }
+
+    pub(super) fn from_fields(fields: &str) -> Option<Self> {
+        let mut parts = fields.split(':');
         let (at, until) = (parse_unix_seconds(parts.next()?)?, parse_unix_seconds(parts.next()?)?);
         let count = |text: &str| if text.is_empty() { Some(Self::OPEN) } else { text.parse().ok() };
         let (min, max) = (count(parts.next()?)?, count(parts.next()?)?);

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::fields::{host_label, parse_unix_seconds};
-use crate::cluster::{Nonce, elapsed};
+use crate::cluster::{Nonce, Tag, TagValue, elapsed};
 
 /// The lock on a cluster: only its holder operates on it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -52,8 +52,11 @@ impl Lock {
     /// Parses a tag that belongs to this clone prefix.
     #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        let rest = tag.strip_prefix("dropscale:claim:")?.strip_prefix(prefix)?.strip_prefix(':')?;
-        let (at, holder) = rest.split_once(':')?;
+        if let TagValue::Lock(lock) = Tag::of(prefix, tag)?.value { Some(lock) } else { None }
+    }
+
+    pub(super) fn from_fields(fields: &str) -> Option<Self> {
+        let (at, holder) = fields.split_once(':')?;
         let (nonce, suffix) = holder.split_at_checked(Nonce::DIGITS).unwrap_or((holder, ""));
         let host = match suffix.strip_prefix(':') {
             Some(host) if host.contains(':') => return None,

@@ -6,9 +6,12 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::fields::parse_unix_seconds;
+use super::tag::{BINDING, Tag, TagValue};
 
-/// The start of the tag that a clone gets before the last check of its removal.
-pub(super) const LAST_CHECK: &str = "dropscale-check:";
+/// Parses only tags that can decide a droplet's stage, which each frame asks for.
+pub(crate) fn binding_value(tag: &str) -> Option<TagValue<'_>> {
+    if tag.starts_with(BINDING) { Some(Tag::parse(tag)?.value) } else { None }
+}
 
 /// The random id of an operation: 16 hexadecimal digits.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
@@ -66,24 +69,27 @@ impl OperationTag {
     /// Parses the tag of a clone that is being added.
     #[must_use]
     pub fn parse_pending(tag: &str) -> Option<Self> {
-        tag.strip_prefix("dropscale:pending:").and_then(Self::parse).or_else(|| Self::parse_adding(tag))
+        match binding_value(tag)? {
+            TagValue::Pending(operation) | TagValue::Adding(operation) => Some(operation),
+            _ => None,
+        }
     }
 
     /// Parses the tag of a clone whose creation takes longer than an operation waits.
     #[must_use]
     pub fn parse_adding(tag: &str) -> Option<Self> {
-        Self::parse(tag.strip_prefix("dropscale:adding:")?)
+        if let TagValue::Adding(operation) = binding_value(tag)? { Some(operation) } else { None }
     }
 
     /// Parses the tag of a clone that is being removed.
     #[must_use]
     pub fn parse_draining(tag: &str) -> Option<Self> {
-        Self::parse(tag.strip_prefix("dropscale:draining:")?)
+        if let TagValue::Draining(operation) = binding_value(tag)? { Some(operation) } else { None }
     }
 
     /// Parses the tag of a clone that finishes its jobs before it is removed.
     pub(crate) fn parse_finishing(tag: &str) -> Option<Self> {
-        Self::parse(tag.strip_prefix("dropscale:finishing:")?)
+        if let TagValue::Finishing(operation) = binding_value(tag)? { Some(operation) } else { None }
     }
 
     /// The tag of a clone that finishes its jobs. Earlier versions would remove one with a draining tag at once.
@@ -93,23 +99,22 @@ impl OperationTag {
 
     /// The tag that proves that a response about a clone is current. It means nothing to other operations.
     pub(crate) fn last_check(&self) -> String {
-        format!("{LAST_CHECK}{}:{}", self.at.as_second(), self.nonce)
+        format!("dropscale-check:{}:{}", self.at.as_second(), self.nonce)
     }
 
     pub(crate) fn parse_last_check(tag: &str) -> Option<Self> {
-        Self::parse(tag.strip_prefix(LAST_CHECK)?)
+        if let TagValue::LastCheck(operation) = Tag::parse(tag)?.value { Some(operation) } else { None }
     }
 
     /// Returns true for the tag of a clone that is being added or removed.
     #[must_use]
     pub fn is_unfinished(tag: &str) -> bool {
-        Self::parse_pending(tag).or_else(|| Self::parse_draining(tag)).or_else(|| Self::parse_finishing(tag)).is_some()
+        use TagValue::{Adding, Draining, Finishing, Pending};
+        matches!(binding_value(tag), Some(Pending(_) | Adding(_) | Draining(_) | Finishing(_)))
     }
 
-    /// Parses `<unix>:<nonce>`. It is marked cold because each frame checks every tag, and few have the right prefix.
-    #[cold]
-    fn parse(rest: &str) -> Option<Self> {
-        let (at, nonce) = rest.split_once(':')?;
+    pub(super) fn from_fields(fields: &str) -> Option<Self> {
+        let (at, nonce) = fields.split_once(':')?;
         Some(Self { at: parse_unix_seconds(at)?, nonce: Nonce::parse(nonce)? })
     }
 

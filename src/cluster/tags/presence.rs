@@ -1,9 +1,5 @@
 //! The machines that scale a cluster. Each keeps one tag on the base droplet, so that all others know about it. Earlier releases ignore
 //! the tag.
-//!
-//! | tag | on | means |
-//! |---|---|---|
-//! | `dropscale-seen:<prefix>:<unix>:<on\|off>:<min>:<max>:<host>` | base | this machine scales the cluster, or has stopped to |
 
 use std::time::Duration;
 
@@ -11,10 +7,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::fields::{host_label, parse_unix_seconds};
-use crate::cluster::elapsed;
-
-/// The start of the tag.
-pub(crate) const SEEN: &str = "dropscale-seen:";
+use crate::cluster::{Tag, TagValue, elapsed};
 
 /// A machine that scales a cluster, or did.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -47,7 +40,11 @@ impl Presence {
     /// Parses a tag that belongs to this clone prefix.
     #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        let mut parts = tag.strip_prefix(SEEN)?.strip_prefix(prefix)?.strip_prefix(':')?.split(':');
+        if let TagValue::Presence(presence) = Tag::of(prefix, tag)?.value { Some(presence) } else { None }
+    }
+
+    pub(super) fn from_fields(fields: &str) -> Option<Self> {
+        let mut parts = fields.split(':');
         let at = parse_unix_seconds(parts.next()?)?;
         let is_on = match parts.next()? {
             "on" => true,
@@ -64,7 +61,7 @@ impl Presence {
     pub fn tag(&self, prefix: &str) -> String {
         let Self { at, is_on, min, max, host } = self;
         let state = if *is_on { "on" } else { "off" };
-        format!("{SEEN}{prefix}:{}:{state}:{min}:{max}:{host}", at.as_second())
+        format!("dropscale-seen:{prefix}:{}:{state}:{min}:{max}:{host}", at.as_second())
     }
 
     /// Returns true if the machine scales the cluster.

@@ -1,7 +1,5 @@
 //! Scaling records: what scaled the cluster, when and why. Each scaling has one tag, so that a new machine knows about it, too.
 //! Clones get it in their create request. A removal only creates it in the account. Earlier versions ignore the tag.
-//!
-//! `dropscale-log:<prefix>:<unix>:<from>:<to>:<reason>:<host>`, with reasons such as `cpu-84-60`.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,10 +8,7 @@ use jiff::Timestamp;
 use serde::{Serialize, Serializer};
 
 use super::fields::{host_label, parse_unix_seconds};
-use crate::cluster::{Busy, Metric, elapsed};
-
-/// The start of the tag.
-pub(super) const LOG: &str = "dropscale-log:";
+use crate::cluster::{Busy, Metric, Tag, TagValue, elapsed};
 
 /// Older entries are deleted.
 const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
@@ -130,7 +125,11 @@ impl ScalingRecord {
     /// Parses a tag that belongs to this clone prefix.
     #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
-        let mut parts = tag.strip_prefix(LOG)?.strip_prefix(prefix)?.strip_prefix(':')?.split(':');
+        if let TagValue::ScalingRecord(record) = Tag::of(prefix, tag)?.value { Some(record) } else { None }
+    }
+
+    pub(super) fn from_fields(fields: &str) -> Option<Self> {
+        let mut parts = fields.split(':');
         let at = parse_unix_seconds(parts.next()?)?;
         let (from, to) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
         let (reason, host) = (RecordedReason::parse(parts.next()?)?, parts.next()?.to_owned());
@@ -149,7 +148,7 @@ impl ScalingRecord {
     #[must_use]
     pub fn tag(&self, prefix: &str) -> String {
         let Self { at, from, to, reason, host } = self;
-        format!("{LOG}{prefix}:{}:{from}:{to}:{}:{host}", at.as_second(), reason.code())
+        format!("dropscale-log:{prefix}:{}:{from}:{to}:{}:{host}", at.as_second(), reason.code())
     }
 
     /// Returns the entries that are no longer needed. The newest one comes last.

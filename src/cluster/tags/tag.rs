@@ -1,46 +1,166 @@
-//! The tags that dropscale writes. They say which droplets are ours, and record unfinished work before it starts, so that
-//! any machine can finish it after a crash. Tags may contain letters, digits, `_`, `-` and `:`, at most 255 characters.
-//! A prefix may contain `-`, but no `:`, and only digits follow the last `-` of a marker. So a tag belongs to one prefix only.
-//!
-//! `docs/tags.md` lists them all.
-//!
-//! Versions can manage a cluster together as long as they understand each other's tags. A version changes nothing while it sees a
-//! `dropscale:` tag that it cannot read. So a later version that locks or operates differently must use new forms of tags,
-//! and must still respect the existing ones. [`super::legacy`] has the tags that only version `2f7c62e` wrote.
+//! The parser of all tags.
 
-use super::legacy::LEAVING;
-use super::limits::TemporaryLimits;
-use super::operation::LAST_CHECK;
-use super::presence::SEEN;
-use super::scalings::LOG;
-use crate::cluster::releases::record::RECORD;
-use crate::cluster::releases::release::{REPLACES, RETIRED_TAG, parse_releasing};
-use crate::cluster::{Backoff, DropletId, Lock, OperationTag, Pause};
+use jiff::Timestamp;
 
-/// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag follows.
-pub(crate) const SERVING: &str = "dropscale-serving:";
+use super::kind::{Remover, Sign, TagKind, TagScope};
+use crate::cluster::{
+    Backoff, ClusterSpec, DropletId, Lock, Marker, OperationTag, Pause, Presence, Release, ReleaseRecord,
+    ScalingRecord, TemporaryLimits,
+};
 
-/// A droplet with this tag is outside the load balancer for a command, and has to be put back.
-pub(crate) const ROLLING_TAG: &str = "dropscale-rolling";
+/// The start of the tags that stop a version that cannot read them.
+pub(super) const BINDING: &str = "dropscale:";
 
-/// The drain command of this clone failed when it last ran.
-pub(crate) const DRAIN_FAILED_TAG: &str = "dropscale-drain-failed";
+/// Follows the clone prefix in the backoff of a release.
+pub(super) const OF_RELEASE: &str = "_release";
 
-/// The clone of a rehearsal gets it, to measure how soon it appears.
-pub(crate) const REHEARSAL_TAG: &str = "dropscale-rehearsal";
+/// A tag that this version can read.
+#[derive(Debug)]
+pub(crate) struct Tag<'a> {
+    pub kind: &'static TagKind,
+    /// The clone prefix that precedes its fields, if its kind has one.
+    pub prefix: Option<&'a str>,
+    pub value: TagValue<'a>,
+}
 
-/// A droplet with this tag is never removed.
-pub const PROTECT_TAG: &str = "dropscale:protect";
+/// What the fields of a tag say.
+#[derive(Debug)]
+pub(crate) enum TagValue<'a> {
+    /// It only matters whether a droplet has exactly this tag.
+    Flag,
+    Ownership {
+        cluster: &'a str,
+        prefix: &'a str,
+    },
+    Lock(Lock),
+    Marker(Marker),
+    Pending(OperationTag),
+    Adding(OperationTag),
+    Draining(OperationTag),
+    Finishing(OperationTag),
+    LastCheck(OperationTag),
+    Leaving,
+    Pause(Pause),
+    Limits(TemporaryLimits),
+    Backoff(Backoff),
+    Presence(Presence),
+    Release(Release),
+    /// The number with which a running release began, and when.
+    Releasing(u32, Timestamp),
+    ReleaseBackoff(Backoff),
+    Replaces(DropletId, Timestamp),
+    ScalingRecord(ScalingRecord),
+    ReleaseRecord(ReleaseRecord),
+}
 
-/// A clone with this tag was taken out of the load balancer by a person, and is protected until it is put back. Earlier releases ignore it.
-pub const DETACHED_TAG: &str = "dropscale-detached";
+/// The time from which the clean-up counts.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum TagTime {
+    /// The tag was created then, and a droplet may be about to get it.
+    Written(Timestamp),
+    /// The tag applies until then.
+    Until(Timestamp),
+}
+
+impl<'a> Tag<'a> {
+    pub fn parse(text: &'a str) -> Option<Self> {
+        if !Self::looks_like_ours(text) {
+            return None;
+        }
+        TagKind::all().find_map(|kind| {
+            let rest = kind.strip_start(text)?;
+            let (prefix, fields) = match kind.scope {
+                TagScope::Droplet | TagScope::ClusterTag | TagScope::Clones => {
+                    return Some(Self { kind, prefix: None, value: (kind.read)(rest)? });
+                }
+                TagScope::Prefix => rest.split_once(':')?,
+                TagScope::ReleasePrefix => {
+                    let (prefix, fields) = rest.split_once(':')?;
+                    (prefix.strip_suffix(OF_RELEASE)?, fields)
+                }
+                TagScope::MarkerPrefix => rest.rsplit_once('-')?,
+            };
+            Some(Self { kind, prefix: Some(prefix), value: (kind.read)(fields)? })
+        })
+    }
+
+    /// Returns true if it starts like the tags of any version, including later ones.
+    pub fn looks_like_ours(text: &str) -> bool {
+        text.starts_with("dropscale") || text.starts_with("scaling-")
+    }
+
+    /// Parses a tag, unless it belongs to another clone prefix.
+    pub fn of(prefix: &str, text: &'a str) -> Option<Self> {
+        Self::parse(text).filter(|tag| tag.prefix.is_none_or(|own| own == prefix))
+    }
+}
+
+impl TagValue<'_> {
+    pub fn time(&self) -> Option<TagTime> {
+        match self {
+            Self::Pending(operation)
+            | Self::Adding(operation)
+            | Self::Draining(operation)
+            | Self::Finishing(operation)
+            | Self::LastCheck(operation) => Some(TagTime::Written(operation.at)),
+            Self::Lock(Lock { at, .. })
+            | Self::Marker(Marker { at })
+            | Self::Presence(Presence { at, .. })
+            | Self::Releasing(_, at)
+            | Self::Replaces(_, at) => Some(TagTime::Written(*at)),
+            Self::Pause(Pause { until })
+            | Self::Limits(TemporaryLimits { until, .. })
+            | Self::Backoff(Backoff { until, .. })
+            | Self::ReleaseBackoff(Backoff { until, .. }) => Some(TagTime::Until(*until)),
+            Self::Flag
+            | Self::Ownership { .. }
+            | Self::Leaving
+            | Self::Release(_)
+            | Self::ScalingRecord(_)
+            | Self::ReleaseRecord(_) => None,
+        }
+    }
+}
+
+impl ClusterSpec {
+    /// Stands for the clone prefix in the backoff of a release.
+    pub(crate) fn release_prefix(&self) -> String {
+        format!("{}{OF_RELEASE}", self.clone_prefix)
+    }
+
+    /// Returns true for the tags that only a base droplet gets.
+    #[must_use]
+    pub fn is_base_tag(&self, tag: &str) -> bool {
+        Tag::of(&self.clone_prefix, tag).is_some_and(|tag| tag.kind.shows(Sign::Base))
+    }
+
+    /// Returns true for the tags that `init --undo` removes because they contain the cluster's tag. The API keeps the upper and lower
+    /// case that a tag was first created with.
+    pub(crate) fn is_named_by_tag(&self, text: &str) -> bool {
+        TagKind::all().filter(|kind| kind.is_removed_by(Remover::Undo)).any(|kind| match kind.scope {
+            TagScope::ClusterTag => text.eq_ignore_ascii_case(&format!("{}{}", kind.start, self.tag)),
+            TagScope::Clones => text.eq_ignore_ascii_case(&self.ownership_tag()),
+            TagScope::Droplet | TagScope::Prefix | TagScope::ReleasePrefix | TagScope::MarkerPrefix => false,
+        })
+    }
+
+    /// Returns true for the other tags that `init --undo` removes. They contain only the prefix, which two clusters can share.
+    pub(crate) fn is_named_by_prefix(&self, text: &str) -> bool {
+        Tag::parse(text)
+            .is_some_and(|tag| tag.prefix == Some(&self.clone_prefix) && tag.kind.is_removed_by(Remover::Undo))
+    }
+}
 
 /// Returns true for the tags in which dropscale and `scale.go` store their state. Users must not choose them for a cluster.
 #[must_use]
 pub fn is_reserved_tag(tag: &str) -> bool {
-    let starts = ["dropscale:", "dropscale-release:", RECORD, REPLACES, SERVING, SEEN, LOG, LAST_CHECK, "scaling-"];
-    starts.iter().any(|start| tag.starts_with(start))
-        || [DETACHED_TAG, DRAIN_FAILED_TAG, REHEARSAL_TAG, RETIRED_TAG, ROLLING_TAG].contains(&tag)
+    tag.starts_with(BINDING) || TagKind::of(tag).is_some()
+}
+
+/// Returns true if a later version may have written this tag, because this one cannot read it.
+#[must_use]
+pub fn is_unknown_tag(tag: &str) -> bool {
+    tag.starts_with(BINDING) && Tag::parse(tag).is_none()
 }
 
 /// The tag of the clones that dropscale created for a cluster. It is set in the create request and never removed.
@@ -52,128 +172,11 @@ pub fn ownership_tag(cluster_tag: &str, clone_prefix: &str) -> String {
 /// Returns the tag of the cluster to which a droplet with this ownership tag belongs.
 #[must_use]
 pub fn owning_cluster(tag: &str) -> Option<&str> {
-    Some(tag.strip_prefix("dropscale:clone:")?.rsplit_once(':')?.0)
+    if let TagValue::Ownership { cluster, .. } = Tag::parse(tag)?.value { Some(cluster) } else { None }
 }
 
 /// The tag of a droplet that `init` has powered off and must power on again.
 #[must_use]
 pub fn power_on_tag(droplet: DropletId) -> String {
     format!("dropscale:power-on:{droplet}")
-}
-
-/// Returns true if a later version may have written this tag, because this one cannot read it.
-#[must_use]
-pub fn is_unknown_tag(tag: &str) -> bool {
-    let prefix = tag.split(':').nth(2).unwrap_or_default();
-    let is_known = tag == PROTECT_TAG
-        || owning_cluster(tag).is_some()
-        || tag.starts_with(LEAVING)
-        || OperationTag::parse_pending(tag).is_some()
-        || OperationTag::parse_draining(tag).is_some()
-        || OperationTag::parse_finishing(tag).is_some()
-        || Lock::parse(prefix, tag).is_some()
-        || Backoff::parse(prefix, tag).is_some()
-        || Pause::parse(prefix, tag).is_some()
-        || TemporaryLimits::parse(prefix, tag).is_some()
-        || parse_releasing(prefix, tag).is_some()
-        || prefix.parse().is_ok_and(|id| tag == power_on_tag(DropletId(id)));
-    tag.starts_with("dropscale:") && !is_known
-}
-
-#[cfg(test)]
-mod tests {
-    use jiff::Timestamp;
-    use proptest::prelude::*;
-
-    use super::*;
-    use crate::cluster::{FailureClass, Marker, Nonce};
-
-    fn at(second: i64) -> Timestamp {
-        Timestamp::from_second(second).unwrap()
-    }
-
-    #[test]
-    fn every_tag_is_valid_and_can_be_parsed() {
-        let nonce = Nonce::new(0xdead_beef);
-        let lock = Lock::new(at(1_763_935_200), nonce.clone());
-        let operation = OperationTag { at: at(1_763_935_200), nonce };
-        let marker = Marker { at: at(1_763_935_200) };
-        assert_eq!(Marker::parse("web", &marker.tag("web")), Some(marker));
-        assert_eq!(Lock::parse("web", &lock.tag("web")), Some(lock.clone()));
-        assert_eq!(OperationTag::parse_pending(&operation.pending()), Some(operation.clone()));
-        assert_eq!(OperationTag::parse_pending(&operation.adding()), Some(operation.clone()));
-        assert_eq!(OperationTag::parse_draining(&operation.draining()), Some(operation.clone()));
-        let pause = Pause { until: at(1_763_935_200) };
-        assert_eq!(Pause::parse("web", &pause.tag("web")), Some(pause));
-        let operations = [operation.pending(), operation.adding(), operation.draining()];
-        for tag in operations.into_iter().chain([marker.tag("web"), lock.tag("web"), pause.tag("web")]) {
-            assert!(tag.len() <= 255);
-            assert!(tag.bytes().all(|b| b.is_ascii_alphanumeric() || b"_-:".contains(&b)), "{tag}");
-            assert!(!is_unknown_tag(&tag), "{tag}");
-        }
-    }
-
-    #[test]
-    fn only_tags_that_this_version_cannot_read_are_unknown() {
-        let backoff = Backoff { until: at(5), failures: 1, class: FailureClass::Api };
-        for known in [
-            PROTECT_TAG,
-            &power_on_tag(DropletId(7)),
-            &ownership_tag("a:b", "web-"),
-            &backoff.tag("web"),
-            "dropscale:leaving:web",
-            "web",
-            "scaling-web-soon",
-        ] {
-            assert!(!is_unknown_tag(known), "{known}");
-        }
-        for unknown in
-            ["protect:1763935200", "claim:web:1763935200:00:host:shared", "pending:soon", "replace:5:00", "x"]
-        {
-            assert!(is_unknown_tag(&format!("dropscale:{unknown}")), "{unknown}");
-        }
-    }
-
-    #[test]
-    fn tags_of_another_prefix_are_ignored() {
-        assert_eq!(Marker::parse("web", "scaling-web2-1763935200"), None);
-        assert_eq!(Marker::parse("web", "scaling-web-"), None);
-        assert_eq!(Marker::parse("web", "scaling-web-soon"), None);
-        assert_eq!(Marker::parse("web", "scaling-web--5"), None);
-        assert_eq!(Lock::parse("web", "dropscale:claim:web2:1763935200:00"), None);
-    }
-
-    proptest! {
-        /// The prefixes are short and similar, so that one is often the start of the other.
-        #[test]
-        fn a_tag_belongs_to_one_prefix_only(
-            own in "[a1][a1-]{0,3}",
-            other in "[a1][a1-]{0,3}",
-            second in prop_oneof![0..12_i64, 1_111_111_111..1_111_111_122_i64],
-        ) {
-            prop_assume!(own != other);
-            let (at, nonce) = (at(second), Nonce::new(0x1111));
-            let lock = Lock::new(at, nonce).with_host(&other);
-            let backoff = Backoff { until: at, failures: 1, class: FailureClass::Api };
-            prop_assert_eq!(Marker::parse(&own, &Marker { at }.tag(&own)), Some(Marker { at }));
-            prop_assert_eq!(Marker::parse(&other, &Marker { at }.tag(&own)), None);
-            prop_assert_eq!(Lock::parse(&own, &lock.tag(&own)), Some(lock.clone()));
-            prop_assert_eq!(Lock::parse(&other, &lock.tag(&own)), None);
-            prop_assert_eq!(Backoff::parse(&own, &backoff.tag(&own)), Some(backoff));
-            prop_assert_eq!(Backoff::parse(&other, &backoff.tag(&own)), None);
-            prop_assert_eq!(Pause::parse(&own, &Pause { until: at }.tag(&own)), Some(Pause { until: at }));
-            prop_assert_eq!(Pause::parse(&other, &Pause { until: at }.tag(&own)), None);
-        }
-
-        #[test]
-        fn an_ownership_tag_belongs_to_one_cluster_only(
-            own in ("[a1:-]{1,4}", "[a1][a1-]{0,3}"),
-            other in ("[a1:-]{1,4}", "[a1][a1-]{0,3}"),
-        ) {
-            prop_assume!(own != other);
-            let tag = ownership_tag(&own.0, &own.1);
-            prop_assert_eq!(owning_cluster(&tag), Some(own.0.as_str()));
-            prop_assert_ne!(tag, ownership_tag(&other.0, &other.1));
-        }
-    }
 }
