@@ -1,7 +1,7 @@
 //! What clones lack or repeat, compared with the base droplet. That can be intended, so these are notes.
 
 use super::{Diagnosis, Facts, Topic};
-use crate::cluster::{Droplet, short_list};
+use crate::cluster::{Droplet, Tag, short_list};
 use crate::findings::Level;
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
@@ -18,8 +18,7 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
 
 /// Explains the differences, except for the tags that are covered.
 pub fn clone_differences(base: &Droplet, is_covered: impl Fn(&String) -> bool) -> Vec<Diagnosis> {
-    let is_ours = |tag: &str| tag.starts_with("dropscale") || tag.starts_with("scaling-");
-    let tags: Vec<&String> = base.tags.iter().filter(|tag| !is_ours(tag) && !is_covered(tag)).collect();
+    let tags: Vec<&String> = base.tags.iter().filter(|tag| !Tag::looks_like_ours(tag) && !is_covered(tag)).collect();
     let note = |problem: &str, consequence, solution: &str| {
         Diagnosis::new(
             Level::Info,

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 use super::parse::LineParser;
 use super::stream::{LogStream, PAST_TIMEOUT, StreamEnd};
 use super::{LogEnd, LogNotice, LogQuery, LogReader, LogSink, script};
-use crate::cluster::Droplet;
+use crate::cluster::{Droplet, owning_cluster};
 use crate::ssh::{Reconnect, Ssh, SshError};
 
 impl LogReader for Ssh {
@@ -18,7 +18,7 @@ impl LogReader for Ssh {
 }
 
 async fn read_with_retries(ssh: Ssh, droplet: Droplet, mut query: LogQuery, sink: LogSink) {
-    if droplet.tags.iter().any(|tag| tag.starts_with("dropscale:clone:")) {
+    if droplet.tags.iter().any(|tag| owning_cluster(tag).is_some()) {
         // Earlier lines came with its snapshot.
         query.since = query.since.max(droplet.created_at);
     }

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use super::resolve::CACHE_DURATION;
 use crate::cloud::{Cloud, CloudError, ConsistentCloud};
-use crate::cluster::{ClusterSpec, Droplet, Pause, Release, ReleaseRecord, TemporaryLimits, elapsed, parse_releasing};
+use crate::cluster::{ClusterSpec, Droplet, Sign, Tag, elapsed};
 
 const TIMEOUT: Duration = Duration::from_secs(4);
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
@@ -73,10 +73,5 @@ impl AccountTags {
 }
 
 fn is_state(tag: &str, spec: &ClusterSpec) -> bool {
-    let prefix = &spec.clone_prefix;
-    Release::parse(prefix, tag).is_some()
-        || ReleaseRecord::parse(prefix, tag).is_some()
-        || parse_releasing(prefix, tag).is_some()
-        || Pause::parse(prefix, tag).is_some()
-        || TemporaryLimits::parse(prefix, tag).is_some()
+    Tag::of(&spec.clone_prefix, tag).is_some_and(|tag| tag.kind.shows(Sign::Lasting))
 }

@@ -6,8 +6,8 @@ use jiff::Timestamp;
 
 use super::resolve::Resolved;
 use crate::cluster::{
-    Backoff, ClusterSpec, Droplet, DropletId, Lock, Marker, Member, Observation, Pause, Presence, Problem, Release,
-    ReleaseRecord, ReleaseState, Role, TemporaryLimits, is_unknown_tag, legacy, parse_releasing, parse_replaces,
+    ClusterSpec, Droplet, DropletId, Member, Observation, Problem, Release, ReleaseRecord, ReleaseState, Role, Tag,
+    TagValue, is_unknown_tag, legacy, parse_releasing, parse_replaces,
 };
 
 /// Combines the responses.
@@ -62,22 +62,26 @@ pub fn assemble(spec: &ClusterSpec, at: Timestamp, mut droplets: Vec<Droplet>, r
 /// Reads markers, locks, backoffs, pauses and limits. They are written to the base droplet, but machines whose configuration differs
 /// for a while use another one, so the tags of all droplets count.
 fn read_base_tags(observation: &mut Observation, droplets: &[Droplet], spec: &ClusterSpec) {
-    let prefix = &spec.clone_prefix;
     let tags: BTreeSet<&String> = droplets.iter().flat_map(|droplet| &droplet.tags).collect();
-    observation.markers = tags.iter().filter_map(|t| Marker::parse(prefix, t)).collect();
-    observation.locks = tags.iter().filter_map(|t| Lock::parse(prefix, t)).collect();
-    observation.backoffs = tags.iter().filter_map(|t| Backoff::parse(prefix, t)).collect();
-    observation.limits = TemporaryLimits::parse_all(prefix, tags.iter().copied());
-    observation.pauses = tags.iter().filter_map(|t| Pause::parse(prefix, t)).collect();
-    let release_prefix = spec.release_prefix();
-    observation.release_backoffs = tags.iter().filter_map(|t| Backoff::parse(&release_prefix, t)).collect();
-    observation.presences = tags.iter().filter_map(|t| Presence::parse(prefix, t)).collect();
+    for tag in tags.into_iter().filter_map(|tag| Tag::of(&spec.clone_prefix, tag)) {
+        match tag.value {
+            TagValue::Marker(marker) => observation.markers.push(marker),
+            TagValue::Lock(lock) => observation.locks.push(lock),
+            TagValue::Backoff(backoff) => observation.backoffs.push(backoff),
+            TagValue::Limits(limits) => observation.limits.push(limits),
+            TagValue::Pause(pause) => observation.pauses.push(pause),
+            TagValue::ReleaseBackoff(backoff) => observation.release_backoffs.push(backoff),
+            TagValue::Presence(presence) => observation.presences.push(presence),
+            _ => {}
+        }
+    }
     // Within one second, stopping comes last. If that is wrong, the machine is still there to write a new tag.
     observation.presences.sort_by_key(|presence| (presence.at, !presence.is_on));
     observation.markers.sort();
     observation.locks.sort();
     observation.backoffs.sort();
     observation.release_backoffs.sort();
+    observation.limits.sort();
     observation.pauses.sort();
 }
 

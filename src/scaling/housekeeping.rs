@@ -5,8 +5,8 @@ use jiff::Timestamp;
 
 use crate::cloud::{Cloud, CloudError, TagSummary};
 use crate::cluster::{
-    Backoff, ClusterSpec, DRAIN_FAILED_TAG, Lock, Marker, Observation, OperationTag, Pause, Presence, ScalingRecord,
-    TemporaryLimits, elapsed, parse_releasing, parse_replaces,
+    Backoff, ClusterSpec, Marker, Observation, OperationTag, Presence, Remover, ScalingRecord, Tag, TagTime, TagValue,
+    elapsed,
 };
 use crate::policy::Policy;
 
@@ -56,22 +56,9 @@ fn is_marker_expired(marker: Marker, now: Timestamp, spec: &ClusterSpec, policy:
 /// Returns true if the account has unused tags that may belong to a running operation.
 #[must_use]
 pub fn has_recent_unused_tags(all: &[TagSummary], spec: &ClusterSpec) -> bool {
-    all.iter().any(|tag| tag.droplets == 0 && written_at(&tag.name, &spec.clone_prefix).is_some())
-}
-
-/// Returns when a tag of an operation was written.
-fn written_at(tag: &str, prefix: &str) -> Option<Timestamp> {
-    let operation = OperationTag::parse_pending(tag)
-        .or_else(|| OperationTag::parse_draining(tag))
-        .or_else(|| OperationTag::parse_finishing(tag))
-        .or_else(|| OperationTag::parse_last_check(tag));
-    operation
-        .map(|operation| operation.at)
-        .or_else(|| Lock::parse(prefix, tag).map(|lock| lock.at))
-        .or_else(|| Marker::parse(prefix, tag).map(|marker| marker.at))
-        .or_else(|| parse_replaces(tag).map(|(_, at)| at))
-        .or_else(|| parse_releasing(prefix, tag).map(|(_, at)| at))
-        .or_else(|| Presence::parse(prefix, tag).map(|presence| presence.at))
+    let mut unused =
+        all.iter().filter(|tag| tag.droplets == 0).filter_map(|tag| Tag::of(&spec.clone_prefix, &tag.name));
+    unused.any(|tag| matches!(tag.value.time(), Some(TagTime::Written(_))))
 }
 
 /// The tags of past operations that no droplet has any more, and expired scaling records.
@@ -79,19 +66,19 @@ fn written_at(tag: &str, prefix: &str) -> Option<Timestamp> {
 pub fn unused_tags(all: &[TagSummary], spec: &ClusterSpec, policy: &Policy, now: Timestamp) -> Vec<String> {
     let prefix = &spec.clone_prefix;
     let longest = spec.timing.longest_operation().max(policy.scaling_interval);
-    let is_unused = |tag: &str| {
-        let ended_at = written_at(tag, prefix)
-            .or_else(|| Backoff::parse(prefix, tag).map(|backoff| backoff.until))
-            .or_else(|| Backoff::parse(&spec.release_prefix(), tag).map(|backoff| backoff.until))
-            .or_else(|| TemporaryLimits::parse(prefix, tag).map(|limits| limits.until))
-            .or_else(|| Pause::parse(prefix, tag).map(|pause| pause.until));
-        ended_at.is_some_and(|at| elapsed(at, now) > longest)
-            || Marker::parse(prefix, tag).is_some_and(|marker| marker.is_in_future(now))
-            || tag == DRAIN_FAILED_TAG
+    let is_over = |value: &TagValue<'_>| match value.time() {
+        _ if matches!(value, TagValue::Marker(marker) if marker.is_in_future(now)) => true,
+        Some(TagTime::Written(at) | TagTime::Until(at)) => elapsed(at, now) > longest,
+        None => true,
     };
-    // A droplet that has left the cluster can still have the tag of a last check.
-    let is_free = |tag: &&TagSummary| tag.droplets == 0 || OperationTag::parse_last_check(&tag.name).is_some();
-    let unused = all.iter().filter(is_free).filter(|tag| is_unused(&tag.name)).map(|tag| tag.name.clone());
+    let is_unused = |summary: &&TagSummary| {
+        Tag::of(prefix, &summary.name).is_some_and(|tag| {
+            // A droplet that has left the cluster can still have the tag of a last check.
+            let is_free = summary.droplets == 0 || matches!(tag.value, TagValue::LastCheck(_));
+            is_free && tag.kind.is_removed_by(Remover::CleanUp) && is_over(&tag.value)
+        })
+    };
+    let unused = all.iter().filter(is_unused).map(|tag| tag.name.clone());
     let records = ScalingRecord::parse_all(prefix, all.iter().map(|tag| tag.name.as_str()));
     unused.chain(ScalingRecord::expired(&records, now).iter().map(|entry| entry.tag(prefix))).collect()
 }
@@ -101,7 +88,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::cluster::{Nonce, Timing};
+    use crate::cluster::{Lock, Nonce, Pause, Timing};
     use crate::scaling::tests::{policy, spec};
 
     fn at(second: i64) -> Timestamp {

@@ -8,8 +8,8 @@ use futures::future;
 
 use crate::cloud::{Cloud, CloudError, CloudErrorKind, ConsistentCloud, TagSummary};
 use crate::cluster::{
-    Backoff, ClusterSpec, Firewall, LoadBalancer, Observation, Presence, ReleaseRecord, Role, SERVING, ScalingRecord,
-    elapsed, format_duration, format_time_left, legacy, owning_cluster, plural,
+    ClusterSpec, Firewall, LoadBalancer, Observation, Presence, Role, Tag, TagValue, elapsed, format_duration,
+    format_time_left, plural,
 };
 use crate::observe::{MetricSelection, Observer};
 use crate::policy::Refusal;
@@ -90,17 +90,17 @@ impl TagRemoval {
             firewalls => Some(firewalls?),
         };
         let mut tags = tags?;
-        let is_twin = |tag: &TagSummary| {
-            let prefix = owning_cluster(&tag.name)
-                .filter(|other| !other.eq_ignore_ascii_case(&spec.tag))
-                .and(tag.name.rsplit(':').next());
-            prefix == Some(&spec.clone_prefix) || (names_prefix(&tag.name, spec) && is_elsewhere(tag, &observation))
+        let is_twin = |tag: &TagSummary| match Tag::parse(&tag.name).map(|tag| tag.value) {
+            Some(TagValue::Ownership { cluster, prefix }) => {
+                !cluster.eq_ignore_ascii_case(&spec.tag) && prefix == spec.clone_prefix
+            }
+            _ => spec.is_named_by_prefix(&tag.name) && is_elsewhere(tag, &observation),
         };
         let users =
             TagUsers { balancers: balancers?, firewalls, is_prefix_shared: has_twin || tags.iter().any(is_twin) };
-        tags.retain(|tag| names_prefix(&tag.name, spec) || names_cluster(&tag.name, spec));
+        tags.retain(|tag| spec.is_named_by_prefix(&tag.name) || spec.is_named_by_tag(&tag.name));
         // If this is interrupted, old records must not look like the current one, and no clone may outlive the version in use.
-        tags.sort_by_key(|tag| (tag.droplets > 0, !names_cluster(&tag.name, spec)));
+        tags.sort_by_key(|tag| (tag.droplets > 0, !spec.is_named_by_tag(&tag.name)));
         let (mut removed, mut kept) = (Vec::new(), Vec::new());
         for tag in tags {
             match users.reason_to_keep(&tag, &observation, spec) {
@@ -189,23 +189,6 @@ fn check(observation: &Observation, spec: &ClusterSpec, keeps_clones: bool) -> R
     }
 }
 
-/// Returns true for the tags that contain the cluster's tag.
-fn names_cluster(tag: &str, spec: &ClusterSpec) -> bool {
-    [spec.ownership_tag(), format!("{SERVING}{}", spec.tag), legacy::leaving_tag(&spec.tag)]
-        .iter()
-        .any(|own| own.eq_ignore_ascii_case(tag))
-}
-
-/// Returns true for the tags that contain the prefix of its clones.
-fn names_prefix(tag: &str, spec: &ClusterSpec) -> bool {
-    let prefix = &spec.clone_prefix;
-    spec.is_base_tag(tag)
-        || ReleaseRecord::parse(prefix, tag).is_some()
-        || Presence::parse(prefix, tag).is_some()
-        || ScalingRecord::parse(prefix, tag).is_some()
-        || Backoff::parse(&spec.release_prefix(), tag).is_some()
-}
-
 /// Returns true if a droplet outside the cluster has the tag.
 fn is_elsewhere(tag: &TagSummary, observation: &Observation) -> bool {
     tag.droplets > observation.members.iter().filter(|member| member.droplet.has_tag(&tag.name)).count() as u64
@@ -220,7 +203,7 @@ impl TagUsers {
             Some(KeptBecause::LoadBalancer(balancer.name.clone()))
         } else if let Some(firewall) = self.firewalls.iter().flatten().find(uses) {
             Some(KeptBecause::Firewall(firewall.name.clone()))
-        } else if names_cluster(&tag.name, spec) {
+        } else if spec.is_named_by_tag(&tag.name) {
             // The other tags contain a time or a number, so no firewall is set up with them.
             self.firewalls.is_none().then_some(KeptBecause::FirewallsUnknown)
         } else {
