@@ -11,7 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::CommandFactory;
-use dropscale::cluster::Metric;
+use dropscale::cluster::{Metric, tags_markdown};
 use dropscale::commands::Cli;
 use dropscale::config::{Fallback, FieldInfo, example_file, fields, parse_str};
 use dropscale::glossary;
@@ -93,6 +93,11 @@ fn the_interface_page_contains_every_key_and_term() {
         let _ = writeln!(terms, "| {term} | {meaning} |");
     }
     assert_generated("docs/interface.md", &[("keys", &Keymap::default().markdown()), ("terms", &terms)]);
+}
+
+#[test]
+fn the_tags_page_contains_every_tag() {
+    assert_generated("docs/tags.md", &[("tags", &tags_markdown())]);
 }
 
 #[test]
