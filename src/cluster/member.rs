@@ -128,7 +128,7 @@ impl MassFailure {
         // A clone that has lost the cluster's tag can still be checked.
         let is_checked = |member: &&Member| {
             let is_behind = member.attached || balancer.is_some_and(|balancer| balancer.sends_to(&member.droplet));
-            is_behind && member.is_active() && !member.is_unfinished()
+            is_behind && member.stage().is_running()
         };
         let (mut failing, mut checked) = (0, 0);
         for member in members.filter(is_checked) {

@@ -286,13 +286,17 @@ impl Observation {
     /// The clones that scaling down may remove. Those that someone powered off or detached are only removed on request. A new droplet
     /// of a release and its predecessor stay until the release removes one of them.
     pub fn removable(&self, spec: &ClusterSpec, is_requested: bool) -> impl Iterator<Item = &Member> {
-        let is_idle = move |m: &Member| is_requested && !m.is_unfinished() && (m.is_off() || m.is_active());
-        let is_removable = move |m: &&Member| m.role == Role::Clone && (m.is_in_rotation() || is_idle(m));
+        let is_removable = move |m: &&Member| match m.stage() {
+            Stage::InService => true,
+            Stage::Off => is_requested,
+            stage @ Stage::Out(_) => is_requested && stage.is_detached(),
+            Stage::Creating | Stage::Joining | Stage::Finishing | Stage::Leaving | Stage::Abandoned => false,
+        };
         let pairs = self.replacements().flat_map(|m| [Some(m.droplet.id), m.replaces]);
         let kept = self.kept_clone(spec).filter(|_| !is_requested);
         let in_release: BTreeSet<DropletId> = pairs.chain([kept]).flatten().collect();
         let is_free = move |m: &&Member| !m.droplet.is_protected(spec) && !in_release.contains(&m.droplet.id);
-        self.members.iter().filter(is_removable).filter(is_free)
+        self.members.iter().filter(|m| m.role == Role::Clone).filter(is_removable).filter(is_free)
     }
 
     /// The clone that scaling down removes first. One that does not serve comes before all others: one that is off, then the one

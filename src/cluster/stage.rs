@@ -80,6 +80,34 @@ impl Stage {
     pub(crate) fn is_settled(self) -> bool {
         !self.is_pending() && !self.is_going()
     }
+
+    /// Returns true if an operation has to add or remove it. Without a lock, that operation was interrupted.
+    pub(crate) fn needs_operation(self) -> bool {
+        match self {
+            Self::Creating | Self::Joining | Self::Leaving | Self::Abandoned => true,
+            Self::InService | Self::Out(_) | Self::Off | Self::Finishing => false,
+        }
+    }
+
+    /// Returns true if it is on and could get work, but is not attached.
+    pub(crate) fn is_detached(self) -> bool {
+        match self {
+            Self::Out(Absence::Rolling | Absence::TakenOut | Absence::Stray) => true,
+            Self::Out(Absence::New | Absence::UnknownStatus)
+            | Self::InService
+            | Self::Off
+            | Self::Creating
+            | Self::Joining
+            | Self::Finishing
+            | Self::Leaving
+            | Self::Abandoned => false,
+        }
+    }
+
+    /// Returns true if it is on, and neither being added nor removed.
+    pub(crate) fn is_running(self) -> bool {
+        self == Self::InService || self.is_detached()
+    }
 }
 
 impl Member {
@@ -187,6 +215,9 @@ mod tests {
             assert_eq!(member.is_unfinished(), old.is_unfinished(), "{member:?}");
             assert_eq!(member.is_in_rotation(), old.is_in_rotation(), "{member:?}");
             assert_eq!(stage == Stage::Finishing, old.is_finishing(), "{member:?}");
+            assert_eq!(stage.needs_operation(), old.is_unfinished() && !old.is_finishing(), "{member:?}");
+            assert_eq!(stage.is_running(), member.is_active() && !old.is_unfinished(), "{member:?}");
+            assert_eq!(stage.is_detached(), stage.is_running() && !member.attached, "{member:?}");
             assert_eq!(stage == Stage::Off, member.is_off() && !old.is_unfinished(), "{member:?}");
             let is_stray_clone = member.role == Role::Clone && stage == Stage::Out(Absence::Stray);
             assert_eq!(is_stray_clone, old.is_stray_clone(), "{member:?}");

@@ -61,8 +61,7 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     };
     let found = check(session, &evaluation).await;
     let observation = &evaluation.observation;
-    let is_half_done =
-        observation.members.iter().any(|it| (it.is_unfinished() && !it.is_finishing()) || it.is_rolling());
+    let is_half_done = observation.members.iter().any(|it| it.stage().needs_operation() || it.is_rolling());
     if let Some(lock) = observation.lock().filter(|_| args.fix && is_half_done) {
         return Err(Refusal::in_flight(lock, observation.at).into());
     }

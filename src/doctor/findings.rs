@@ -2,7 +2,7 @@
 
 use super::load_balancer::foreign_tag;
 use super::{Diagnosis, Facts, Fix, Topic, missing};
-use crate::cluster::Problem;
+use crate::cluster::{Problem, Stage};
 use crate::findings::{Finding, FindingGroup, FindingKind, ReleaseFinding, group_findings};
 use crate::text::capitalize;
 
@@ -70,6 +70,7 @@ fn is_normal_or_explained(kind: &FindingKind, facts: &Facts<'_>) -> bool {
 /// Returns true if the account shows that a finding was only due to an old list. Lists by tag are a little late.
 fn is_outdated(finding: &Finding, facts: &Facts<'_>) -> bool {
     let find = |id| facts.account.iter().find(|droplet| droplet.id == id);
+    let needs_operation = |droplet| Stage::of_operation(droplet).is_some_and(Stage::needs_operation);
     if facts.account.is_empty() {
         return false;
     }
@@ -83,10 +84,10 @@ fn is_outdated(finding: &Finding, facts: &Facts<'_>) -> bool {
             | FindingKind::PartlyRemoved
             | FindingKind::Drained,
             Some(id),
-        ) => find(id).is_none_or(|droplet| droplet.pending().is_none() && droplet.draining().is_none()),
+        ) => !find(id).is_some_and(needs_operation),
         (FindingKind::ForeignOperationTag { .. }, Some(id)) => find(id).is_none(),
         // An operation that has just started explains the rest.
-        (_, Some(id)) => find(id).is_none_or(|droplet| droplet.pending().is_some() || droplet.draining().is_some()),
+        (_, Some(id)) => find(id).is_none_or(needs_operation),
         _ => false,
     }
 }

@@ -8,8 +8,8 @@ use shell_words::quote;
 
 use super::{Finding, FindingKind, release};
 use crate::cluster::{
-    ClusterSpec, DETACHED_TAG, Droplet, DropletId, DropletStatus, Health, LoadBalancer, Member, Membership, Metric,
-    Observation, OperationTag, RETIRED_TAG, ReleaseKind, Responses, Role, StuckDrain, elapsed,
+    Absence, ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, Member, Membership, Metric,
+    Observation, OperationTag, ReleaseKind, Responses, Role, Stage, StuckDrain, elapsed,
 };
 use crate::policy::{Limits, Policy};
 use crate::release::deploy_command;
@@ -181,27 +181,30 @@ fn check_base_tags(observation: &Observation, spec: &ClusterSpec, policy: &Polic
 
 fn check_droplet(member: &Member, observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Finding> {
     let droplet = &member.droplet;
-    if member.is_finishing() {
-        let fails_check = member.health == Health::Unhealthy && observation.may_be_frozen(member, spec);
-        let frozen = fails_check.then(|| Finding::for_droplet(FindingKind::FailsCheck, droplet, false));
-        return check_finishing(member, observation, spec).into_iter().chain(frozen).collect();
-    }
-    if member.is_unfinished() || member.is_rolling() {
-        let kind = if member.is_being_created(observation.at) {
+    let is_drained = || droplet.is_reported_idle(observation.at) || (member.is_off() && droplet.finishing().is_some());
+    let unfinished = match member.stage() {
+        Stage::Finishing => {
+            let fails_check = member.health == Health::Unhealthy && observation.may_be_frozen(member, spec);
+            let frozen = fails_check.then(|| Finding::for_droplet(FindingKind::FailsCheck, droplet, false));
+            return check_finishing(member, observation, spec).into_iter().chain(frozen).collect();
+        }
+        Stage::Creating | Stage::Abandoned if member.is_being_created(observation.at) => {
             let since = Duration::from_secs(elapsed(droplet.created_at, observation.at).as_secs());
             FindingKind::BeingCreated { since, usual: observation.creation_time }
-        } else if member.is_rolling() {
-            FindingKind::LeftOut
-        } else if droplet.is_reported_idle(observation.at) || (member.is_off() && droplet.finishing().is_some()) {
-            FindingKind::Drained
-        } else if member.is_draining() {
-            FindingKind::PartlyRemoved
-        } else {
-            FindingKind::PartlyCreated
-        };
-        let is_unfinished = observation.lock().is_none();
-        return is_unfinished.then(|| Finding::for_droplet(kind, droplet, false)).into_iter().collect();
-    }
+        }
+        _ if member.is_rolling() => FindingKind::LeftOut,
+        Stage::Creating | Stage::Joining => FindingKind::PartlyCreated,
+        Stage::Leaving | Stage::Abandoned if is_drained() => FindingKind::Drained,
+        Stage::Leaving | Stage::Abandoned => FindingKind::PartlyRemoved,
+        Stage::InService | Stage::Out(_) | Stage::Off => return check_settled(member, observation, spec, policy),
+    };
+    let is_interrupted = observation.lock().is_none();
+    is_interrupted.then(|| Finding::for_droplet(unfinished, droplet, false)).into_iter().collect()
+}
+
+/// Checks a droplet that no operation works on.
+fn check_settled(member: &Member, observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Finding> {
+    let droplet = &member.droplet;
     let kinds = [
         foreign_operation_tag(droplet),
         check_serving(member, observation, spec),
@@ -273,30 +276,29 @@ fn has_other_version(member: &Member, observation: &Observation, spec: &ClusterS
 /// Returns why a droplet gets no traffic.
 fn check_serving(member: &Member, observation: &Observation, spec: &ClusterSpec) -> Option<FindingKind> {
     let age = elapsed(member.droplet.created_at, observation.at);
-    match (member.droplet.status, &observation.load_balancer) {
-        (DropletStatus::Off | DropletStatus::Archive, _) => Some(FindingKind::Off),
-        (DropletStatus::New, _) if age > spec.timing.boot => Some(FindingKind::NeverActive),
-        (DropletStatus::Active, Some(balancer)) if !member.attached && balancer.sends_to(&member.droplet) => {
-            Some(FindingKind::Untagged { tag: spec.tag.clone() })
-        }
-        (DropletStatus::Active, None)
-            if !member.attached && member.droplet.is_owned(spec) && !spec.has_load_balancer() =>
-        {
-            Some(FindingKind::Untagged { tag: spec.tag.clone() })
-        }
-        (DropletStatus::Active, Some(_)) if !member.attached => {
-            let is_intended =
-                member.droplet.has_tag(if member.role == Role::Base { RETIRED_TAG } else { DETACHED_TAG });
-            Some(if is_intended { FindingKind::TakenOut } else { FindingKind::Detached })
-        }
+    let unhealthy = || {
         // A new droplet fails the check until it has booted.
-        (DropletStatus::Active, _)
-            if member.health == Health::Unhealthy && age > spec.timing.boot + spec.timing.health_known() =>
-        {
-            let is_own_check = !spec.has_load_balancer() && !spec.clone.check.is_empty();
-            Some(if is_own_check { FindingKind::FailsCheck } else { FindingKind::Unhealthy })
-        }
-        _ => None,
+        let is_failing = member.health == Health::Unhealthy && age > spec.timing.boot + spec.timing.health_known();
+        let is_own_check = !spec.has_load_balancer() && !spec.clone.check.is_empty();
+        is_failing.then_some(if is_own_check { FindingKind::FailsCheck } else { FindingKind::Unhealthy })
+    };
+    let detached = |kind| match &observation.load_balancer {
+        Some(balancer) if !balancer.sends_to(&member.droplet) => Some(kind),
+        None if spec.has_load_balancer() || !member.droplet.is_owned(spec) => unhealthy(),
+        Some(_) | None => Some(FindingKind::Untagged { tag: spec.tag.clone() }),
+    };
+    match member.stage() {
+        Stage::InService => unhealthy(),
+        Stage::Off => Some(FindingKind::Off),
+        Stage::Out(Absence::New) => (age > spec.timing.boot).then_some(FindingKind::NeverActive),
+        Stage::Out(Absence::TakenOut) => detached(FindingKind::TakenOut),
+        Stage::Out(Absence::Stray) => detached(FindingKind::Detached),
+        Stage::Out(Absence::Rolling | Absence::UnknownStatus)
+        | Stage::Creating
+        | Stage::Joining
+        | Stage::Finishing
+        | Stage::Leaving
+        | Stage::Abandoned => None,
     }
 }
 
@@ -337,7 +339,8 @@ mod tests {
 
     use super::*;
     use crate::cluster::{
-        Backoff, FailureClass, LoadBalancer, Lock, Marker, Membership, Nonce, OperationTag, PROTECT_TAG, Timing,
+        Backoff, DETACHED_TAG, FailureClass, LoadBalancer, Lock, Marker, Membership, Nonce, OperationTag, PROTECT_TAG,
+        Timing,
     };
     use crate::findings::Level;
     use crate::scaling::tests::{policy, spec};

@@ -11,7 +11,7 @@ use super::trial::Unread;
 use super::{Observer, health, resolve, trial};
 use crate::cloud::{Cloud, CloudError, Window};
 use crate::cluster::{
-    ClusterSpec, Droplet, DropletId, Health, LostTags, Member, Observation, OperationTag, Role, elapsed, legacy,
+    ClusterSpec, Droplet, DropletId, Health, LostTags, Member, Observation, Role, Stage, elapsed, legacy,
 };
 
 /// How often clones are searched for that only a tag of version `2f7c62e` leads to.
@@ -138,7 +138,7 @@ async fn read_droplets(cloud: &impl Cloud, spec: &ClusterSpec, is_large: bool) -
         future::try_join(tagged, cloud.droplets(&ownership)).await?
     };
     // If the lists disagree about the cluster's tag, one of them is late. Then the clone must not count as serving.
-    for clone in clones.iter_mut().filter(|clone| !clone.tags.iter().any(|tag| OperationTag::is_unfinished(tag))) {
+    for clone in clones.iter_mut().filter(|clone| Stage::of_operation(clone).is_none()) {
         clone.tags.retain(|tag| !tag.eq_ignore_ascii_case(&spec.tag));
     }
     add_missing(&mut droplets, clones);

@@ -167,7 +167,7 @@ impl FetchSchedule {
     /// Disks fill slowly, so they are read rarely, after everything else, and in a large cluster in turns.
     fn disk_jobs(&self, observation: &Observation, due: &Due<'_>) -> Vec<DueJob> {
         let droplets: Vec<&Droplet> =
-            observation.members.iter().filter(|m| m.is_active() && !m.is_unfinished()).map(|m| &m.droplet).collect();
+            observation.members.iter().filter(|m| m.stage().is_running()).map(|m| &m.droplet).collect();
         let window = |span, at: Option<Timestamp>| {
             let is_due = at.is_none_or(|at| elapsed(at, due.now) >= due.timing.metrics_step * DISK_STEPS);
             (span == Span::Recent && is_due).then(|| due.recent(at))

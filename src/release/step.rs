@@ -215,14 +215,15 @@ impl Rollout<'_> {
     }
 
     fn must_return_base(&self) -> bool {
-        let is_out = |base: &Member| base.is_active() && (!base.attached || base.droplet.has_tag(RETIRED_TAG));
+        let is_out =
+            |base: &Member| base.stage().is_detached() || (base.is_in_rotation() && base.droplet.has_tag(RETIRED_TAG));
         let is_accepted = self.release.state == ReleaseState::Accepted;
         is_accepted && self.record.returns_base && self.observation.base_member().is_some_and(is_out)
     }
 
     /// The step for new droplets that have started.
     fn examine(&self, new: &[&Member]) -> Result<NextStep, Refusal> {
-        if let Some(detached) = new.iter().find(|new| new.is_active() && !new.attached) {
+        if let Some(detached) = new.iter().find(|new| new.stage().is_detached()) {
             let (name, id) = (detached.droplet.name.clone(), detached.droplet.id);
             let has_balancer = self.spec.has_load_balancer();
             return Err(

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
-use crate::cluster::{DropletStatus, Lock, Member, OperationTag, elapsed, format_duration};
+use crate::cluster::{DropletStatus, Lock, Member, OperationTag, Stage, elapsed, format_duration};
 use crate::policy::ScalingAction;
 use crate::scaling::{CloneProgress, OperationKind, OperationState, Phase, PhaseState};
 use crate::text::capitalize;
@@ -74,9 +74,14 @@ impl<'a> RunningOperation<'a> {
 fn reconstruct(lock: &Lock, members: &[Member]) -> OperationState {
     // Nobody works on a clone that was left to DigitalOcean.
     let is_left = |member: &Member| member.droplet.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some());
-    let added: Vec<&Member> = members.iter().filter(|member| member.is_pending() && !is_left(member)).collect();
-    let removed: Vec<&Member> =
-        members.iter().filter(|member| member.is_draining() && !member.is_finishing()).collect();
+    let (mut added, mut removed) = (Vec::new(), Vec::new());
+    for member in members {
+        match member.stage() {
+            Stage::Creating | Stage::Joining | Stage::Abandoned if !is_left(member) => added.push(member),
+            Stage::Leaving | Stage::Abandoned => removed.push(member),
+            Stage::Creating | Stage::Joining | Stage::InService | Stage::Out(_) | Stage::Off | Stage::Finishing => {}
+        }
+    }
     let (kind, affected) = match (added.is_empty(), removed.is_empty()) {
         (false, _) => (OperationKind::UP, added),
         (true, false) => (OperationKind::DOWN, removed),

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::net::IpAddr;
 
 use super::{busiest_program, public_address, version};
-use crate::cluster::{Health, Member, Outliers};
+use crate::cluster::{Member, Outliers};
 use crate::column::Column;
 use crate::findings::Level;
 use crate::text::contains_ignoring_case;
@@ -71,8 +71,8 @@ impl SortKey {
             Column::Status => Self::Number(Some(-f64::from(Status::of_droplet(member, context.cluster).level as u8))),
             Column::Note => {
                 // Most droplets are healthy, and there may be thousands.
-                let is_well = member.is_active() && member.attached && member.health != Health::Unhealthy;
-                let status = if is_well { Level::Info } else { Status::of_droplet(member, context.cluster).level };
+                let status =
+                    if member.serves() { Level::Info } else { Status::of_droplet(member, context.cluster).level };
                 let anomalies = context.live.into_iter().flat_map(|live| live.anomalies_of(member.droplet.id));
                 let level = anomalies.map(level).fold(status, Level::max);
                 let importance =
