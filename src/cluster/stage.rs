@@ -126,6 +126,21 @@ impl Member {
         })
     }
 
+    /// Returns the word for its stage, on every screen.
+    pub(crate) fn stage_word(&self) -> &'static str {
+        match self.stage() {
+            Stage::Creating | Stage::Out(Absence::New) => "booting",
+            Stage::Joining => "joining",
+            Stage::InService => "active",
+            Stage::Out(Absence::Rolling | Absence::TakenOut | Absence::Stray) => "detached",
+            Stage::Out(Absence::UnknownStatus) => "unknown",
+            Stage::Off if self.droplet.status == DropletStatus::Archive => "archived",
+            Stage::Off => "off",
+            Stage::Finishing => "finishing",
+            Stage::Leaving | Stage::Abandoned => "draining",
+        }
+    }
+
     /// Returns true if an operation has to put it back. This is no stage: the droplet has the tag before it leaves, while it is off,
     /// and until it has passed the health check again.
     pub(crate) fn is_rolling(&self) -> bool {

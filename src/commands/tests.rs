@@ -306,3 +306,29 @@ fn a_removable_droplet_is_reported_with_the_command_that_removes_it() {
     let status = scene.text(Style::default());
     assert!(status.contains("or remove it with `dropscale down web001 --context staging`\n"), "{status}");
 }
+
+#[test]
+fn the_table_of_droplets_names_each_stage() {
+    use DropletStatus::{Active, Archive, New, Off, Unknown};
+    let cases: [(DropletStatus, &[&str], bool, &str); 11] = [
+        (New, &["pending"], false, "booting"),
+        (New, &[], false, "booting"),
+        (Active, &["pending"], true, "joining"),
+        (Active, &[], true, "active"),
+        (Active, &[], false, "detached"),
+        (Unknown, &[], true, "unknown"),
+        (Off, &[], true, "off"),
+        (Archive, &[], true, "archived"),
+        (Active, &["finishing"], true, "finishing"),
+        (Active, &["finishing", "draining"], true, "draining"),
+        (Active, &["pending", "draining"], true, "draining"),
+    ];
+    for (status, kinds, attached, word) in cases {
+        let mut scene = Scene::new(0.5, 1200.0, 0.25);
+        let clone = &mut scene.observation.members[1];
+        (clone.droplet.status, clone.attached) = (status, attached);
+        clone.droplet.tags.extend(kinds.iter().map(|kind| format!("dropscale:{kind}:5:0a")));
+        let text = squeeze(&scene.text(Style::default()));
+        assert!(text.contains(&format!("web001 2 clone {word} ")), "{text}");
+    }
+}

@@ -306,11 +306,6 @@ pub fn members(observation: &Observation, rules: &[Rule], style: Style) -> TextT
     let mut table = TextTable::new(&titles).fitted("DROPLET", optional);
     for member in &observation.members {
         let droplet = &member.droplet;
-        let status = match member {
-            member if member.is_pending() => "joining".to_owned(),
-            member if member.is_draining() => "leaving".to_owned(),
-            _ => droplet.status.to_string(),
-        };
         let (missing, no_data) = if member.is_sampled { ("?", "no data") } else { ("-", "-") };
         let age = member.last_sample.map_or_else(|| no_data.to_owned(), |at| age(at, observation.at));
         let reading = |metric: &Metric| member.readings.get(metric).map(|reading| metric.format(reading.value));
@@ -318,7 +313,7 @@ pub fn members(observation: &Observation, rules: &[Rule], style: Style) -> TextT
             plain(safe(&droplet.name, style)),
             plain(droplet.id.to_string()),
             plain(member.role.word()),
-            plain(status),
+            plain(member.stage_word()),
             health(member),
         ];
         cells.extend(metrics.iter().map(|metric| plain(reading(metric).unwrap_or_else(|| missing.to_owned()))));

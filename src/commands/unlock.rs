@@ -68,10 +68,8 @@ fn describe(lock: &Lock, observation: &Observation, environment: &Environment) -
         Some(record) => format!("{}, which started an operation {} ago", record.who, age(record.at)),
         None => format!("an operation on {}", lock.host.as_deref().unwrap_or("an unknown machine")),
     };
-    let work: Vec<String> = observation
-        .unfinished()
-        .map(|member| format!("{} {}", if member.is_draining() { "removing" } else { "adding" }, member.droplet.name))
-        .collect();
+    let work: Vec<String> =
+        observation.unfinished().map(|member| format!("{} is {}", member.droplet.name, member.stage_word())).collect();
     let work = if work.is_empty() { String::new() } else { format!(" ({})", work.join(", ")) };
     let renewed = age(lock.at);
     if elapsed(lock.at, observation.at) < LOCK_USABLE_FOR {

@@ -8,7 +8,7 @@ use ratatui::text::Span;
 
 use super::Theme;
 use crate::cloud::CloudErrorKind;
-use crate::cluster::{DropletStatus, Health, LoadBalancer, Member, elapsed, plural};
+use crate::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
 use crate::findings::{Level, group_findings};
 use crate::policy::{Decision, Refusal, ScalingAction};
 use crate::scaling::Phase;
@@ -97,16 +97,23 @@ impl Status {
             let is_removed = operation.kind.direction == ScalingAction::Down;
             return Self::new(Level::Info, present_participle(phase.phase, is_removed));
         }
-        match member.droplet.status {
-            _ if member.is_draining() => Self::new(Level::Info, "draining"),
-            DropletStatus::New => Self::new(Level::Info, "booting"),
-            _ if member.is_pending() => Self::new(Level::Info, "joining"),
-            DropletStatus::Off => Self::new(Level::Error, "off"),
-            DropletStatus::Archive => Self::new(Level::Error, "archived"),
-            _ if !member.attached => Self::new(Level::Warning, "detached"),
-            _ if member.health == Health::Unhealthy => Self::new(Level::Error, "unhealthy"),
-            _ if member.health == Health::Healthy => Self::new(Level::Done, "healthy"),
-            _ => Self { symbol: "●", ..Self::new(Level::Info, "active") },
+        let stage = |level| Self::new(level, member.stage_word());
+        match member.stage() {
+            Stage::InService => match member.health {
+                Health::Unhealthy => Self::new(Level::Error, "unhealthy"),
+                Health::Healthy => Self::new(Level::Done, "healthy"),
+                Health::Unknown => Self { symbol: "●", ..stage(Level::Info) },
+            },
+            Stage::Creating
+            | Stage::Joining
+            | Stage::Out(Absence::New)
+            | Stage::Finishing
+            | Stage::Leaving
+            | Stage::Abandoned => stage(Level::Info),
+            Stage::Out(Absence::Rolling | Absence::TakenOut | Absence::Stray | Absence::UnknownStatus) => {
+                stage(Level::Warning)
+            }
+            Stage::Off => stage(Level::Error),
         }
     }
 }

@@ -127,6 +127,15 @@ fn only_the_lock_of_a_dead_operation_is_released_without_a_person() {
 }
 
 #[test]
+fn unlock_does_not_claim_that_a_rolling_droplet_is_being_added() {
+    let cloud = Api::new(1, 0.25);
+    cloud.tag("base", &Lock::new(Timestamp::now(), Nonce::new(7)).with_host("ops1").tag("web"));
+    cloud.tag("base", "dropscale-rolling");
+    let (_, document, _) = run(&cloud.url, &["unlock", "--yes"]);
+    assert!(document["error"].as_str().unwrap().contains("an operation on ops1 (base is active)"), "{document}");
+}
+
+#[test]
 fn a_locale_without_utf8_gets_ascii() {
     let (api, home) = (Api::new(1, 0.25), tempfile::tempdir().unwrap());
     let is_ascii = |locale: &str| {

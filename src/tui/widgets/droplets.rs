@@ -332,6 +332,8 @@ pub fn droplet_records(context: &Context) -> Records {
         let droplet = &member.droplet;
         let value = |column: &Column| match column {
             Column::Name => json!(droplet.name),
+            // Programs read this, and know the word of version 0.2.0.
+            Column::Status if member.is_finishing() => json!("draining"),
             Column::Status => json!(Status::of_droplet(member, context.cluster).text),
             Column::Role => json!(member.role),
             Column::Metric(metric) => json!(Value::of_droplet(context, *metric, member).get()),

@@ -115,6 +115,19 @@ fn an_outage_of_the_api_keeps_the_last_data_and_says_so() {
 }
 
 #[test]
+fn the_status_of_a_droplet_names_its_stage() {
+    let mut screen = Screen::new(Fixture::new(4).manual());
+    for (kind, word) in [("pending", "○ joining"), ("finishing", "○ finishing"), ("draining", "○ draining")] {
+        screen.update_observation(|observation| {
+            observation.members[3].droplet.tags = vec![format!("dropscale:{kind}:5:0a")];
+        });
+        screen.expect(word);
+    }
+    screen.update_observation(|observation| observation.members[2].droplet.status = DropletStatus::Unknown);
+    screen.expect("! unknown");
+}
+
+#[test]
 fn an_operation_of_another_machine_appears_with_its_name_and_steps() {
     let mut screen = Screen::new(Fixture::new(4).manual());
     screen.expect("auto off here");
