@@ -233,7 +233,10 @@ impl OperationState {
 
     /// The clones whose creation takes so long that a later operation has to finish their addition.
     pub fn left_to_cloud(&self) -> impl Iterator<Item = DropletId> {
-        self.clones.iter().filter(|clone| clone.is_left_to_cloud()).filter_map(|clone| clone.droplet)
+        self.clones
+            .iter()
+            .filter(|clone| self.kind.is_scaling && clone.is_left_to_cloud())
+            .filter_map(|clone| clone.droplet)
     }
 
     /// The workers that a scale-down has marked, and that a later operation removes after their last jobs.

@@ -303,3 +303,13 @@ fn a_partial_answer_prevents_scaling_down_and_a_note_does_not() {
         assert_eq!(decision["action"], action, "{fields}: {decision}");
     }
 }
+
+#[test]
+fn power_on_ends_when_the_worker_is_on() {
+    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+    fs::write(home.path().join("config.toml"), configuration(&format!("{QUICK}\ntarget.cpu = 60"))).unwrap();
+    let id = api.id("web001");
+    api.world.with(|world| world.power_off(id));
+    let (code, document) = run(home.path(), &api, "power-on web001 --yes");
+    assert_eq!((code, &document["msg"]), (0, &json!("web001 is on")));
+}
