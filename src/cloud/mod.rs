@@ -21,11 +21,11 @@ pub use recent_requests::RecentRequests as RequestLog;
 pub use recent_requests::{RecentRequests, SentRequest};
 pub use request::ApiRequest;
 use tokio::time::{Instant, sleep};
-#[doc(hidden)]
-pub use types::DropletListing;
 pub use types::{
     Account, ActionId, ActionStatus, DropletAction, NewDroplet, NewLoadBalancer, SshKey, TagSummary, Usage, Window,
 };
+#[doc(hidden)]
+pub use types::{DropletListing, RebootMethod};
 
 use crate::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId,
@@ -86,6 +86,14 @@ pub trait Cloud: Send + Sync + 'static {
 
     /// Powers a droplet on. Returns `None` if it is already on.
     fn power_on(&self, id: DropletId) -> impl Future<Output = Result<Option<ActionId>>> + Send;
+
+    /// Starts a reboot. The droplet's status may never show it. After an error with [`CloudError::may_have_succeeded`], look for it in
+    /// [`Self::actions`].
+    #[doc(hidden)]
+    fn reboot(&self, id: DropletId, method: RebootMethod) -> impl Future<Output = Result<ActionId>> + Send {
+        let (request, message) = (ApiRequest::reboot(id, method).to_string(), "it is not supported".to_owned());
+        std::future::ready(Err(CloudError { kind: CloudErrorKind::Rejected, request, status: None, message }))
+    }
 
     /// Starts a snapshot of a droplet. After an error with [`CloudError::may_have_succeeded`], look for it in
     /// [`Self::actions`].

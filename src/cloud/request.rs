@@ -6,7 +6,7 @@ use reqwest::Method;
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 use serde_json::{Value, json};
 
-use super::{NewDroplet, NewLoadBalancer};
+use super::{NewDroplet, NewLoadBalancer, RebootMethod};
 use crate::cluster::LoadBalancerId;
 
 /// A request to the API.
@@ -96,6 +96,10 @@ impl ApiRequest {
     #[must_use]
     pub fn power_on(droplet: impl Display) -> Self {
         Self::droplet_action(droplet, "droplet:update", json!({ "type": "power_on" }))
+    }
+
+    pub(crate) fn reboot(droplet: impl Display, method: RebootMethod) -> Self {
+        Self::droplet_action(droplet, "droplet:update", json!({ "type": method.action() }))
     }
 
     #[must_use]

@@ -132,6 +132,26 @@ impl NewLoadBalancer {
 #[serde(transparent)]
 pub struct ActionId(pub u64);
 
+/// The way in which a droplet is rebooted.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RebootMethod {
+    /// Asks the operating system, which may ignore that.
+    Graceful,
+    /// Cuts the power, like a reset button.
+    PowerCycle,
+}
+
+impl RebootMethod {
+    /// The API's name for the action.
+    pub(crate) fn action(self) -> &'static str {
+        match self {
+            Self::Graceful => "reboot",
+            Self::PowerCycle => "power_cycle",
+        }
+    }
+}
+
 /// The status of a droplet action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]

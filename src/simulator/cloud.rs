@@ -10,7 +10,7 @@ use super::convert::{to_droplet, to_droplet_action, to_image, to_invoice_item, t
 use super::{ApiError, ApiFault, SharedWorld, State, World, droplet, size, world};
 use crate::cloud::{
     Account, ActionId, Clock, Cloud, CloudError, CloudErrorKind, DropletAction, NewDroplet, NewLoadBalancer,
-    RecentRequests, Result, ServerClock, TagSummary, Usage, Window,
+    RebootMethod, RecentRequests, Result, ServerClock, TagSummary, Usage, Window,
 };
 use crate::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId,
@@ -219,6 +219,11 @@ impl Cloud for SimulatedCloud {
 
     async fn power_on(&self, id: DropletId) -> Result<Option<ActionId>> {
         self.change_power(id, |droplet| droplet.state != State::Off, |world| world.power_on(id.0)).await
+    }
+
+    async fn reboot(&self, id: DropletId, method: RebootMethod) -> Result<ActionId> {
+        let path = format!("/v2/droplets/{id}/actions");
+        self.call("POST", path, |world| world.reboot(id.0, method).map(|action| ActionId(action.id))).await
     }
 
     async fn take_snapshot(&self, id: DropletId, name: &str) -> Result<ActionId> {

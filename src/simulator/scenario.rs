@@ -278,7 +278,7 @@ pub struct BootConfig {
     pub vanish: f64,
     /// The share of droplets that fail all requests.
     pub sick: f64,
-    /// The share of shutdowns that are accepted and have no effect.
+    /// The share of shutdowns and reboots that are accepted and have no effect.
     pub ignored_shutdowns: f64,
 }
 

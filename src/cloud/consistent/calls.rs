@@ -8,8 +8,8 @@ use jiff::Timestamp;
 use super::ConsistentCloud;
 use super::fact::{Content, Fact, Query};
 use crate::cloud::{
-    Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer, RecentRequests, Result,
-    ServerClock, TagSummary, Usage, Window,
+    Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer, RebootMethod, RecentRequests,
+    Result, ServerClock, TagSummary, Usage, Window,
 };
 use crate::cluster::{
     Droplet, DropletId, DropletSeries, DropletStatus, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
@@ -109,6 +109,10 @@ impl<C: Cloud> Cloud for ConsistentCloud<C> {
 
     async fn power_on(&self, id: DropletId) -> Result<Option<ActionId>> {
         self.change_power(id, DropletStatus::Active, self.cloud.power_on(id)).await
+    }
+
+    async fn reboot(&self, id: DropletId, method: RebootMethod) -> Result<ActionId> {
+        self.cloud.reboot(id, method).await.inspect(|action| self.record([Fact::Action(id, *action)]))
     }
 
     async fn take_snapshot(&self, id: DropletId, name: &str) -> Result<ActionId> {

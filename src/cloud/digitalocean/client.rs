@@ -16,7 +16,7 @@ use super::options::ClientOptions;
 use super::{AcceptedWrite, ApiUrl, Headers, pages, wire};
 use crate::cloud::{
     Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, DropletListing, NewDroplet, NewLoadBalancer,
-    RecentRequests, Result, ServerClock, SshKey, TagSummary, Usage, Window,
+    RebootMethod, RecentRequests, Result, ServerClock, SshKey, TagSummary, Usage, Window,
 };
 use crate::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Health, Image, InvoiceItem, LabelledSeries, LoadBalancer,
@@ -216,6 +216,10 @@ impl Cloud for Client {
 
     async fn power_on(&self, id: DropletId) -> Result<Option<ActionId>> {
         self.change_power(ApiRequest::power_on(id), "on").await
+    }
+
+    async fn reboot(&self, id: DropletId, method: RebootMethod) -> Result<ActionId> {
+        self.start_action(ApiRequest::reboot(id, method)).await
     }
 
     async fn take_snapshot(&self, id: DropletId, name: &str) -> Result<ActionId> {

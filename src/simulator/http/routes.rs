@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::documents;
 use super::request::{NO_CONTENT, Request, Response, parse_id};
-use crate::cloud::{NewDroplet, NewLoadBalancer};
+use crate::cloud::{NewDroplet, NewLoadBalancer, RebootMethod};
 use crate::cluster::{DropletSeries, LoadBalancerSeries};
 use crate::simulator::size::SIZES;
 use crate::simulator::{ApiError, Droplet, LabelledSamples, World};
@@ -48,6 +48,8 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
                 "shutdown" => world.shut_down(id),
                 "power_off" => world.cut_power(id),
                 "power_on" => world.power_on(id),
+                "reboot" => world.reboot(id, RebootMethod::Graceful),
+                "power_cycle" => world.reboot(id, RebootMethod::PowerCycle),
                 "snapshot" => world.take_snapshot(id, request.text("name")?),
                 other => Err(ApiError::unprocessable(format!("the simulation does not support the action {other:?}"))),
             }?;

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::invoice::FormerDroplet;
 use super::{Action, Flaw, POOL_TAG, World, ms};
-use crate::cloud::{ActionStatus, NewDroplet};
+use crate::cloud::{ActionStatus, NewDroplet, RebootMethod};
 use crate::cluster::{DropletId, Firewall, Health, MAX_NEW_DROPLETS, Metric, Pool, PoolEvent};
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::{Blueprint, DEFAULT_PROJECT, Droplet, State};
@@ -223,8 +223,7 @@ impl World {
     /// action blocks other changes for minutes.
     pub fn shut_down(&mut self, id: u64) -> Result<Action, ApiError> {
         let is_off = self.idle_droplet(id)?.state == State::Off;
-        let ignored = self.scenario.boot.ignored_shutdowns;
-        if is_off || (ignored > 0.0 && self.rng.f64() < ignored) {
+        if is_off || self.is_shutdown_ignored() {
             return Ok(self.add_action(id, "shutdown", Some(ms(SHUTDOWN_WITHOUT_EFFECT))));
         }
         let shutdown_ms = ms(self.scenario.boot.shutdown);
@@ -233,6 +232,33 @@ impl World {
         droplet.state = State::ShuttingDown { off_at_ms };
         // The droplet is off a moment before its action ends.
         Ok(self.add_action(id, "shutdown", Some(shutdown_ms * 5 / 4)))
+    }
+
+    fn is_shutdown_ignored(&mut self) -> bool {
+        let ignored = self.scenario.boot.ignored_shutdowns;
+        ignored > 0.0 && self.rng.f64() < ignored
+    }
+
+    /// Reboots a droplet, which cures its application unless the image is broken. Only a power cycle shows in its status.
+    pub(crate) fn reboot(&mut self, id: u64, method: RebootMethod) -> Result<Action, ApiError> {
+        if !self.idle_droplet(id)?.is_on() {
+            return Err(ApiError::unprocessable("Droplet is currently off."));
+        }
+        if method == RebootMethod::Graceful && self.is_shutdown_ignored() {
+            return Ok(self.add_action(id, method.action(), None));
+        }
+        let duration_ms = ms(self.scenario.boot.shutdown * 2);
+        let active_at_ms = self.now_ms + duration_ms;
+        let droplet = self.droplets.get_mut(&id).ok_or_else(ApiError::not_found)?;
+        if method == RebootMethod::PowerCycle {
+            droplet.state = State::PoweringOn { active_at_ms };
+        }
+        droplet.ready_at_ms = Some(active_at_ms + ms(self.scenario.boot.ready_after));
+        droplet.unhealthy = self.images.iter().any(|image| image.id == droplet.image && image.flaw == Flaw::Dead);
+        droplet.machine.reboot();
+        self.update_droplets();
+        self.update_members();
+        Ok(self.add_action(id, method.action(), Some(duration_ms)))
     }
 
     /// Cuts a droplet's power.
