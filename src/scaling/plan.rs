@@ -174,6 +174,15 @@ impl<'a> PlanContext<'a> {
         Err(Refusal::NotChanged { name: member.droplet.name.clone(), why })
     }
 
+    /// Refuses for the base droplet if it could only leave the load balancer by losing the cluster's tag.
+    pub fn check_may_leave(&self, member: &Member) -> Result<(), Refusal> {
+        if member.role == Role::Base && self.observation.leaves_by_tag(self.spec) {
+            let why = NotChanged::NeedsTag { tag: self.spec.tag.clone() };
+            return Err(Refusal::NotChanged { name: member.droplet.name.clone(), why });
+        }
+        Ok(())
+    }
+
     /// Returns the plan to change one droplet, which changes neither the number of droplets nor the price.
     pub fn plan_one(&self, change: Change, member: &Member, text: String, requests: Vec<ApiRequest>) -> Plan {
         Plan {

@@ -141,18 +141,36 @@ pub async fn attach(
     balancer: &LoadBalancer,
     droplet: &Droplet,
 ) -> Result<(), Stop> {
-    let (id, ids) = (droplet.id, [droplet.id]);
-    let attached = match &balancer.membership {
-        // Also if it is listed, since that can be older than its detaching by an interrupted operation.
-        Membership::ById => work.change(|| work.run.cloud.attach(&balancer.id, &ids)).await,
+    match &balancer.membership {
         // Most clones have had the tag since they were created, but an interrupted removal may have taken it away.
-        Membership::ByTag(tag) if droplet.has_tag(tag) => Ok(()),
+        Membership::ByTag(tag) if droplet.has_tag(tag) => wait_until_listed(work, balancer, droplet.id).await,
+        _ => attach_again(work, balancer, droplet.id).await,
+    }
+}
+
+/// Like [`attach`], whatever responses say: they can be older than its detaching by an interrupted operation.
+pub async fn attach_again(
+    work: &DropletWork<'_, impl Cloud>,
+    balancer: &LoadBalancer,
+    id: DropletId,
+) -> Result<(), Stop> {
+    let ids = [id];
+    let attached = match &balancer.membership {
+        Membership::ById => work.change(|| work.run.cloud.attach(&balancer.id, &ids)).await,
         Membership::ByTag(tag) => work.tag(tag, id).await,
     };
     attached.map_err(|stop| match stop {
         Stop::Failed { class: FailureClass::Refused, text } => Stop::failed(FailureClass::Attach, text),
         other => other,
     })?;
+    wait_until_listed(work, balancer, id).await
+}
+
+async fn wait_until_listed(
+    work: &DropletWork<'_, impl Cloud>,
+    balancer: &LoadBalancer,
+    id: DropletId,
+) -> Result<(), Stop> {
     let timeout = work.run.spec.timing.attach;
     let is_listed =
         |response: Result<LoadBalancer, CloudError>| Ok(Some(response?).filter(|lb| lb.has(id)).map(|_| ()));

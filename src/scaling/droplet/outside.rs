@@ -17,13 +17,17 @@ const ATTACHED: Achievement = Achievement::new(["gets requests again", "get requ
 pub const STAYED_OUT: Achievement =
     Achievement::new(["stays outside the load balancer", "stay outside the load balancer"]);
 
-/// Refuses if the droplet is needed.
-pub fn check_minimum(id: DropletId, observation: &Observation, min: usize) -> Result<(), Refusal> {
+/// Returns true if a droplet gets work, and is not known to fail it.
+pub fn answers(id: DropletId, observation: &Observation) -> bool {
     // One that has lost the cluster's tag can still get requests.
     let is_listed = observation.load_balancer.as_ref().is_some_and(|balancer| balancer.has(id));
-    let answers = |member: &Member| member.is_active() && member.health != Health::Unhealthy;
-    let serves = observation.member(id).is_some_and(|member| answers(member) && (member.attached || is_listed));
-    if serves && !observation.can_spare(id, min) { Err(Refusal::AtMinimum { min }) } else { Ok(()) }
+    let works = |member: &Member| member.is_active() && member.health != Health::Unhealthy;
+    observation.member(id).is_some_and(|member| works(member) && (member.attached || is_listed))
+}
+
+/// Refuses if the droplet is needed.
+pub fn check_minimum(id: DropletId, observation: &Observation, min: usize) -> Result<(), Refusal> {
+    if answers(id, observation) && !observation.can_spare(id, min) { Err(Refusal::AtMinimum { min }) } else { Ok(()) }
 }
 
 /// Returns true if the protection is ours to add, and to remove later.

@@ -30,12 +30,9 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
     let balancer = observation.require_load_balancer(spec)?;
     let member = context.find_managed(id, |_| command(balancer, id))?;
-    let refuse = |why| Err(Refusal::NotChanged { name: member.droplet.name.clone(), why });
-    if member.role == Role::Base && balancer.selects(&spec.tag) {
-        return refuse(NotChanged::NeedsTag { tag: spec.tag.clone() });
-    }
+    context.check_may_leave(member)?;
     if !member.attached && !balancer.has(id) {
-        return refuse(NotChanged::Detached);
+        return Err(Refusal::NotChanged { name: member.droplet.name.clone(), why: NotChanged::Detached });
     }
     check_minimum(id, observation, policy.min)?;
     context.check_unlocked()?;
@@ -46,13 +43,16 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
          `dropscale attach {name}`.",
         balancer.name
     );
-    let detach = match &balancer.membership {
-        Membership::ById => ApiRequest::detach(&balancer.id, &[id]),
-        Membership::ByTag(tag) => ApiRequest::untag_droplet(tag, id),
-    };
     let protect = needs_protection(member, context.spec).then_some([DETACHED_TAG, PROTECT_TAG]);
     let protect = protect.into_iter().flatten().flat_map(|tag| ApiRequest::add_tag(tag, id));
-    Ok(context.plan_one(Change::Detach(id), member, text, protect.chain([detach]).collect()))
+    Ok(context.plan_one(Change::Detach(id), member, text, protect.chain([request(balancer, id)]).collect()))
+}
+
+pub fn request(balancer: &LoadBalancer, id: DropletId) -> ApiRequest {
+    match &balancer.membership {
+        Membership::ById => ApiRequest::detach(&balancer.id, &[id]),
+        Membership::ByTag(tag) => ApiRequest::untag_droplet(tag, id),
+    }
 }
 
 pub fn command(balancer: &LoadBalancer, id: DropletId) -> String {

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use futures::future::{self, BoxFuture};
 
 use crate::cloud::Cloud;
-use crate::cluster::{Droplet, DropletId, FailureClass, Member, Observation, ROLLING_TAG, Role};
-use crate::policy::{NotChanged, Refusal, ScalingAction};
+use crate::cluster::{Droplet, DropletId, FailureClass, Member, Observation, ROLLING_TAG};
+use crate::policy::{Refusal, ScalingAction};
 use crate::release::droplet_names;
 use crate::scaling::droplet::balancer::HealthResults;
 use crate::scaling::droplet::outside::{self, STAYED_OUT};
@@ -63,12 +63,7 @@ pub fn plan(task: &RollingTask, context: &PlanContext<'_>) -> Result<Plan, Refus
     let (base, balancer) = (observation.require_base(spec)?, observation.require_load_balancer(spec)?);
     let find = |id: &DropletId| context.find_managed(*id, |_| super::detach::command(balancer, *id));
     let members = task.droplets.iter().map(find).collect::<Result<Vec<&Member>, Refusal>>()?;
-    if members.iter().any(|member| member.role == Role::Base) && balancer.selects(&spec.tag) {
-        return Err(Refusal::NotChanged {
-            name: base.droplet.name.clone(),
-            why: NotChanged::NeedsTag { tag: spec.tag.clone() },
-        });
-    }
+    members.iter().try_for_each(|member| context.check_may_leave(member))?;
     let (ids, droplets): (BTreeSet<DropletId>, _) =
         (task.droplets.iter().copied().collect(), droplet_names(&task.droplets, observation));
     if members.iter().any(|member| member.serves()) && !observation.can_spare_all(&ids, policy.min) {
