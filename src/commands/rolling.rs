@@ -6,6 +6,7 @@ use super::operator::Operator;
 use super::scale::{CONFIRMED, exit_code, outcome};
 use crate::cluster::{Droplet, DropletId};
 use crate::next::Goal;
+use crate::policy::Refusal;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
@@ -61,7 +62,12 @@ impl<'a> RollingCommand<'a> {
         observation.locks.clear();
         let policy = self.session.policy().in_force(&observation);
         for batch in &self.batches {
-            Change::Roll(batch.clone()).plan(&observation, self.session.spec(), &policy, CONFIRMED)?;
+            match Change::Roll(batch.clone()).plan(&observation, self.session.spec(), &policy, CONFIRMED) {
+                Err(refusal @ Refusal::NoneToSpare { .. }) if batch.droplets.len() > 1 => {
+                    return Err(Failure::new(Exit::Refused, format!("{refusal}, or use a smaller --batch")));
+                }
+                plan => drop(plan?),
+            }
         }
         Ok(())
     }

@@ -157,11 +157,8 @@ pub enum Refusal {
         /// The maximum.
         max: usize,
     },
-    /// A rolling command would take out droplets that the minimum needs.
-    #[error(
-        "without {droplets}, fewer than the minimum of {min} would serve. Add a droplet with `dropscale up`, lower the minimum with \
-         `dropscale limits`, or use a smaller --batch"
-    )]
+    /// A reboot or a rolling command would take out droplets that the minimum needs.
+    #[error("without {droplets}, fewer than the minimum of {min} would serve. {}", make_room(*min))]
     NoneToSpare {
         /// Their names.
         droplets: String,
@@ -354,6 +351,11 @@ impl From<Problem> for Refusal {
     fn from(problem: Problem) -> Self {
         Self::Incomplete { problem }
     }
+}
+
+fn make_room(min: usize) -> String {
+    let lower = if min > 1 { ", or lower the minimum with `dropscale limits`" } else { "" };
+    format!("Add a droplet with `dropscale up`{lower}")
 }
 
 fn at_maximum(max: usize, off: usize) -> String {
