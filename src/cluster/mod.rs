@@ -65,7 +65,7 @@ pub use tags::scalings::{RecordedReason, ScalingRecord};
 #[doc(hidden)]
 pub use tags::scalings::{RecordedReason as LoggedReason, ScalingRecord as LogEntry};
 pub use tags::table::{DETACHED_TAG, PROTECT_TAG};
-pub(crate) use tags::table::{DRAIN_FAILED_TAG, REHEARSAL_TAG, RETIRED_TAG, ROLLING_TAG, SERVING};
+pub(crate) use tags::table::{DRAIN_FAILED_TAG, REBOOTING_TAG, REHEARSAL_TAG, RETIRED_TAG, ROLLING_TAG, SERVING};
 pub(crate) use tags::tag::{Tag, TagTime, TagValue};
 pub use tags::tag::{is_reserved_tag, is_unknown_tag, ownership_tag, owning_cluster, power_on_tag};
 pub use time::{Reading, elapsed};

@@ -3,7 +3,7 @@
 //! Match on it without a wildcard, so that the compiler names every place that a new stage concerns.
 
 use super::tags::operation::binding_value;
-use super::{DETACHED_TAG, Droplet, DropletStatus, Member, RETIRED_TAG, ROLLING_TAG, Role, TagValue};
+use super::{DETACHED_TAG, Droplet, DropletStatus, Member, REBOOTING_TAG, RETIRED_TAG, ROLLING_TAG, Role, TagValue};
 
 /// The stage of a droplet. Operation tags take precedence over the status, and only count on clones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -144,7 +144,7 @@ impl Member {
     /// Returns true if an operation has to put it back. This is no stage: the droplet has the tag before it leaves, while it is off,
     /// and until it has passed the health check again.
     pub(crate) fn is_rolling(&self) -> bool {
-        self.role != Role::Guest && self.droplet.has_tag(ROLLING_TAG)
+        self.role != Role::Guest && [ROLLING_TAG, REBOOTING_TAG].iter().any(|tag| self.droplet.has_tag(tag))
     }
 }
 

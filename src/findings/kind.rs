@@ -36,7 +36,7 @@ pub enum FindingKind {
         /// Its usage.
         percent: f64,
     },
-    /// `run --rolling` was interrupted while the droplet was outside the load balancer.
+    /// `reboot` or `run --rolling` was interrupted, so the droplet may be out of service.
     LeftOut,
     /// Several droplets have the same name.
     DuplicateName {

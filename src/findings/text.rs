@@ -125,7 +125,7 @@ impl FindingGroup<'_> {
                 format!("the disk of {who} is {percent:.0}% full")
             }
             FindingKind::DiskFull { .. } => format!("the disks of {who} are nearly full"),
-            FindingKind::LeftOut => format!("a rolling command was interrupted on {who}"),
+            FindingKind::LeftOut => format!("a reboot or a rolling command was interrupted on {who}"),
             FindingKind::BeingCreated { since, usual } => {
                 let usual = usual.map_or_else(String::new, |usual| format!(", usually {}", format_duration(usual)));
                 format!("{who} {is} being created ({} so far{usual})", format_duration(*since))
@@ -186,7 +186,7 @@ impl FindingGroup<'_> {
             FindingKind::NoLiveSamples { .. } => "Scaling by the metrics of DigitalOcean continues.",
             FindingKind::ServerErrors { .. } => "Requests of users fail.",
             FindingKind::DiskFull { .. } => "Writing will fail soon.",
-            FindingKind::LeftOut => "The command may have run. It is not repeated.",
+            FindingKind::LeftOut => "It may have run. It is not repeated.",
             FindingKind::DuplicateName { .. } => "Commands need an ID to tell them apart.",
             FindingKind::DropletsOutsideCluster { .. } => "They get requests, but are neither counted nor measured.",
             FindingKind::FirewallGap { protects_serving: true, .. } => "A clone still runs while its connections end.",

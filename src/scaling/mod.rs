@@ -26,7 +26,8 @@ pub use operation::{Operation, OperationKind};
 pub use operations::{
     Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests, unfinished_clones,
 };
-pub(crate) use order::{Intent, Order};
+#[doc(hidden)]
+pub use order::{Intent, Order};
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
 pub(crate) use result::Stop;

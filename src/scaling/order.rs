@@ -2,28 +2,42 @@
 
 use std::sync::Arc;
 
+use super::operations::reboot;
+use super::plan::PlanContext;
 use super::{Change, Operation, OperationKind, Plan, PlanOptions};
+use crate::cloud::RebootMethod;
 use crate::cluster::{ClusterSpec, DropletId, Observation};
 use crate::policy::{Decision, Policy, Refusal};
 
 /// What an operation does.
-#[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Intent {
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Intent {
     Change(Change),
     /// Continues the removal of workers that have finished their jobs.
     RemoveIdle,
+    Reboot(DropletId, RebootMethod),
 }
 
 impl Intent {
-    pub fn kind(&self) -> &'static OperationKind {
+    /// Returns what the key of this kind asks for while this droplet is selected.
+    pub(crate) fn of_key(key: &str, droplet: Option<DropletId>) -> Option<Self> {
+        let reboots = [RebootMethod::Graceful, RebootMethod::PowerCycle].map(|it| Some(Self::Reboot(droplet?, it)));
+        let change = OperationKind::find(key).and_then(|kind| (kind.request)(droplet));
+        change.map(Self::Change).or_else(|| reboots.into_iter().flatten().find(|intent| intent.kind().key == key))
+    }
+
+    pub(crate) fn kind(&self) -> &'static OperationKind {
         match self {
             Self::Change(change) => change.kind(),
             Self::RemoveIdle => OperationKind::RECOVER,
+            Self::Reboot(_, RebootMethod::Graceful) => OperationKind::REBOOT,
+            Self::Reboot(_, RebootMethod::PowerCycle) => OperationKind::POWER_CYCLE,
         }
     }
 
     /// Like [`Change::plan`].
-    pub fn plan(
+    pub(crate) fn plan(
         &self,
         observation: &Observation,
         spec: &ClusterSpec,
@@ -33,21 +47,34 @@ impl Intent {
         match self {
             Self::Change(change) => change.plan(observation, spec, policy, options),
             Self::RemoveIdle => Change::Recover.plan(observation, spec, policy, options),
+            Self::Reboot(id, method) => reboot::plan(*id, *method, &PlanContext { observation, spec, policy, options }),
         }
     }
 
+    /// Returns what a person confirms with this plan: exactly its droplets, even if newer ones appear.
+    pub(crate) fn as_planned(&self, plan: &Plan) -> Self {
+        if let Self::Change(_) = self { plan.change.clone().into() } else { self.clone() }
+    }
+
+    /// Returns a question that a person has to answer besides the usual one, if it can interrupt a job.
+    pub(crate) fn question_about_jobs(&self, spec: &ClusterSpec) -> Option<&'static str> {
+        (matches!(self, Self::Reboot(..)) && !spec.has_load_balancer()).then_some("Interrupt its jobs?")
+    }
+
     /// The droplet that it is about, if exactly one was named.
-    pub fn droplet(&self) -> Option<DropletId> {
+    pub(crate) fn droplet(&self) -> Option<DropletId> {
         match self {
             Self::Change(change) => change.droplet(),
             Self::RemoveIdle => None,
+            Self::Reboot(id, _) => Some(*id),
         }
     }
 }
 
 /// An operation to run.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Order {
+pub struct Order {
     pub intent: Intent,
     /// The decision of autoscaling that led to it, unless a person requested it.
     pub decision: Option<Arc<Decision>>,
@@ -59,16 +86,16 @@ impl Order {
         Self { intent: intent.into(), decision: None }
     }
 
-    pub fn is_requested(&self) -> bool {
+    pub(crate) fn is_requested(&self) -> bool {
         self.decision.is_none()
     }
 
-    pub fn kind(&self) -> &'static OperationKind {
+    pub(crate) fn kind(&self) -> &'static OperationKind {
         self.intent.kind()
     }
 
     /// The reason for it, human-readable.
-    pub fn reason(&self) -> String {
+    pub(crate) fn reason(&self) -> String {
         match (&self.intent, &self.decision) {
             (Intent::Change(Change::Recover) | Intent::RemoveIdle, _) => {
                 "an earlier operation is unfinished".to_owned()
@@ -81,10 +108,11 @@ impl Order {
     }
 
     /// Returns it in the library's terms, if they can express it.
-    pub fn operation(&self) -> Option<Operation> {
+    pub(crate) fn operation(&self) -> Option<Operation> {
         let change = match &self.intent {
             Intent::Change(change) => Some(change.clone()),
             Intent::RemoveIdle => Some(Change::Recover),
+            Intent::Reboot(..) => None,
         };
         Some(Operation { change: change?, decision: self.decision.clone() })
     }

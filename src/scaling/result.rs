@@ -9,6 +9,10 @@ use crate::policy::Refusal;
 pub(super) const HOW_TO_FINISH: &str =
     "The next scaling operation will finish this. To finish it now, run `dropscale doctor --fix`";
 
+/// The same, for a droplet that stays.
+pub(super) const HOW_TO_PUT_BACK: &str = "The droplet may be out of service until the next scaling operation. To put it back now, \
+                                          run `dropscale doctor --fix`";
+
 /// The reason why the work on a clone, or a whole operation, ended early.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Stop {

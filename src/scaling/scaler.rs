@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 
-use super::result::{Done, DropletResult, HOW_TO_FINISH, Stop, summarize};
+use super::result::{Done, DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, Stop, summarize};
 use super::run::{BackoffScope, Reader, Reporter, Run, lock};
-use super::{CloneProgress, Operation, OperationKind, OperationState, Order};
+use super::{CloneProgress, Operation, OperationState, Order};
 use crate::cloud::Cloud;
 use crate::cluster::{Backoff, ClusterSpec, FailureClass, Nonce};
 use crate::observe::Observer;
@@ -44,7 +44,8 @@ impl<C: Cloud> Scaler<C> {
         Box::pin(self.run_order(observer, operation.into(), report)).await
     }
 
-    pub(crate) async fn run_order(&self, observer: Observer<C>, order: Order, report: Reporter) -> OperationState {
+    #[doc(hidden)]
+    pub async fn run_order(&self, observer: Observer<C>, order: Order, report: Reporter) -> OperationState {
         let run = self.start(observer, order, report);
         let results = self.supervise(&run).await;
         self.finish(&run, results).await
@@ -61,7 +62,7 @@ impl<C: Cloud> Scaler<C> {
         let work = async move {
             let _running = running;
             let results = self.unless_stopped(Box::pin(run.work())).await;
-            let results = results.unwrap_or_else(|| Err(interrupted(run.order.kind())));
+            let results = results.unwrap_or_else(|| Err(interrupted(run)));
             let results = results.unwrap_or_else(|stop| vec![Err(stop)]);
             self.unless_stopped(conclude(run, &results)).await;
             results
@@ -139,8 +140,13 @@ async fn conclude<C: Cloud>(run: &Run<C>, results: &[DropletResult]) {
     }
 }
 
-fn interrupted(kind: &OperationKind) -> Stop {
-    Stop::failed(FailureClass::Api, "interrupted").and(if kind.is_scaling { HOW_TO_FINISH } else { "Run it again" })
+fn interrupted<C>(run: &Run<C>) -> Stop {
+    let advice = match (run.order.kind().is_scaling, lock(&run.remains).is_empty()) {
+        (true, _) => HOW_TO_FINISH,
+        (false, false) => HOW_TO_PUT_BACK,
+        (false, true) => "Run it again",
+    };
+    Stop::failed(FailureClass::Api, "interrupted").and(advice)
 }
 
 /// Writes a backoff after a failure, and deletes it after a success. A release has its own, so that it never delays scaling.

@@ -6,6 +6,7 @@ mod frozen;
 mod health;
 mod metrics;
 mod real;
+mod reboot;
 mod release;
 
 use std::future::pending;

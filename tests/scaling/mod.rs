@@ -17,6 +17,7 @@ mod one_droplet;
 mod operations;
 mod ownership;
 mod presence;
+pub mod reboot;
 mod records;
 mod seed;
 mod several;

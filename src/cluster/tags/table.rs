@@ -14,6 +14,9 @@ pub(crate) const SERVING: &str = "dropscale-serving:";
 /// A droplet with this tag is outside the load balancer for a while, and has to be put back.
 pub(crate) const ROLLING_TAG: &str = "dropscale-rolling";
 
+/// A droplet with this tag is being rebooted, and has to end up on and in service.
+pub(crate) const REBOOTING_TAG: &str = "dropscale-rebooting";
+
 /// The drain command of this clone failed when it last ran.
 pub(crate) const DRAIN_FAILED_TAG: &str = "dropscale-drain-failed";
 
@@ -193,7 +196,18 @@ const OPERATIONS: &[TagKind] = &[
         fields: "",
         read: |_| Some(TagValue::Flag),
         carrier: Carrier::BaseOrClone,
-        meaning: "`run --rolling` took it out, and it has to be put back",
+        meaning: "`reboot` or `run --rolling` took it out, and it has to be put back",
+        end: "when it is back",
+        removers: &[],
+        signs: &[],
+    },
+    TagKind {
+        start: REBOOTING_TAG,
+        scope: TagScope::Droplet,
+        fields: "",
+        read: |_| Some(TagValue::Flag),
+        carrier: Carrier::BaseOrClone,
+        meaning: "It is being rebooted, and has to end up on and in service",
         end: "when it is back",
         removers: &[],
         signs: &[],

@@ -114,6 +114,7 @@ fn examples(prefix: &str) -> Vec<String> {
         DRAIN_FAILED_TAG.to_owned(),
         legacy::leaving_tag("web"),
         ROLLING_TAG.to_owned(),
+        REBOOTING_TAG.to_owned(),
         REHEARSAL_TAG.to_owned(),
         power_on_tag(DropletId(7)),
         release.tag(prefix),
@@ -236,7 +237,8 @@ impl HandKept<'_> {
     fn is_reserved(&self) -> bool {
         let starts =
             ["release", "deploy", "replaces", "serving", "seen", "log", "check"].map(|it| format!("dropscale-{it}:"));
-        let whole = ["detached", "drain-failed", "retired", "rolling", "rehearsal"].map(|it| format!("dropscale-{it}"));
+        let whole = ["detached", "drain-failed", "retired", "rolling", "rebooting", "rehearsal"]
+            .map(|it| format!("dropscale-{it}"));
         let mut starts = starts.iter().map(String::as_str).chain(["dropscale:", "scaling-"]);
         starts.any(|start| self.0.starts_with(start)) || whole.iter().any(|tag| tag == self.0)
     }
@@ -307,7 +309,7 @@ fn the_table_answers_like_the_lists_before_it() {
     let (spec, mut rng) = (spec(), fastrand::Rng::with_seed(1));
     let mut examples = ["web", "web", "web-", "we", "web-1"].map(examples).concat();
     examples.retain(|text| HandKept(text).is_reserved() && !HandKept(text).is_unknown());
-    assert_eq!(examples.len(), 5 * 28);
+    assert_eq!(examples.len(), 5 * 29);
     for _ in 0..20_000 {
         let mut text = rng.choice(&examples).unwrap().clone();
         (0..rng.u8(..3)).for_each(|_| damage(&mut text, &mut rng));

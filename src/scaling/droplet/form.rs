@@ -1,9 +1,13 @@
-//! The two forms in which droplets join and leave a cluster. Only this file chooses between them.
+//! The two forms in which droplets join and leave a cluster. Steps choose between them only by this type.
 
+use super::balancer::HealthResults;
+use super::check::{IfUnrunnable, run_check};
 use super::leave::{FormerPlace, Removal};
-use super::{TaggedClone, balancer, jobs};
+use super::{TaggedClone, balancer, jobs, outside};
 use crate::cloud::Cloud;
-use crate::cluster::{ClusterSpec, Droplet, Member, Observation};
+use crate::cluster::{ClusterSpec, Droplet, DropletId, Member, Observation};
+use crate::policy::Refusal;
+use crate::scaling::Phase;
 use crate::scaling::result::{Done, HOW_TO_FINISH, Stop};
 use crate::scaling::run::DropletWork;
 
@@ -44,6 +48,51 @@ impl Form {
         match self {
             Self::Balancer => balancer::resume(work, droplet, observation).await,
             Self::Jobs => Ok(None),
+        }
+    }
+
+    /// Takes the work away from a droplet that stays. A worker keeps its jobs: nothing would start it again after `clone.drain`.
+    pub async fn step_out(
+        self,
+        work: &DropletWork<'_, impl Cloud>,
+        id: DropletId,
+        observation: &Observation,
+    ) -> Result<(), Stop> {
+        let Self::Balancer = self else { return Ok(()) };
+        let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
+        outside::start_rolling(work, balancer, id).await
+    }
+
+    /// Undoes [`Self::step_out`], except for its tag.
+    pub async fn step_in(
+        self,
+        work: &DropletWork<'_, impl Cloud>,
+        id: DropletId,
+        observation: &Observation,
+    ) -> Result<(), Stop> {
+        let Self::Balancer = self else { return Ok(()) };
+        let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
+        work.enter(Phase::Attach);
+        balancer::attach_again(work, balancer, id).await
+    }
+
+    /// Waits until a droplet passes a health check that starts after this call. Returns a remark if its health is unknown.
+    pub async fn check_anew(
+        self,
+        work: &DropletWork<'_, impl Cloud>,
+        droplet: &Droplet,
+        observation: &Observation,
+    ) -> Result<Option<String>, Stop> {
+        work.enter(Phase::Health);
+        match self {
+            Self::Balancer => {
+                let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
+                balancer::wait_for_health(work, balancer, droplet, observation, HealthResults::FromNow).await
+            }
+            Self::Jobs if work.run.spec.clone.check.is_empty() => {
+                Ok(Some("without `clone.check`, its health is unknown".to_owned()))
+            }
+            Self::Jobs => run_check(work, droplet, IfUnrunnable::Fail).await.map(|()| None),
         }
     }
 

@@ -7,7 +7,7 @@
 //! | `ownership` | the checks that a clone is still ours to add or remove |
 //! | `form` | the choice between `balancer` and `jobs`, the two forms of joining and leaving |
 //! | `check` | `clone.check`, which both forms run |
-//! | `outside`, `power` | a droplet that stays, but is out of service for a while |
+//! | `outside`, `power`, `rebooting` | a droplet that stays, but is out of service for a while |
 
 pub mod balancer;
 mod check;
@@ -21,6 +21,7 @@ mod minimum;
 pub mod outside;
 mod ownership;
 pub mod power;
+pub mod rebooting;
 
 pub use form::Form;
 pub use ownership::TaggedClone;

@@ -1,10 +1,15 @@
 //! Changes the power state of a droplet that stays.
 
-use crate::cloud::{Cloud, CloudError};
-use crate::cluster::{Droplet, DropletStatus, FailureClass, format_duration};
+use std::time::Duration;
+
+use crate::cloud::{ActionId, ActionStatus, Cloud, CloudError, DropletAction, RebootMethod};
+use crate::cluster::{Droplet, DropletId, DropletStatus, FailureClass, elapsed, format_duration};
 use crate::scaling::Phase;
 use crate::scaling::result::Stop;
 use crate::scaling::run::DropletWork;
+
+/// An action can be dated this long before its request, since the server's clock is only known roughly.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 
 /// Powers a droplet on, and returns it as soon as it is active.
 pub async fn power_on(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<Droplet, Stop> {
@@ -18,4 +23,78 @@ pub async fn power_on(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> 
     work.poll(timing.boot, || work.run.cloud.droplet(*id), is_active).await?.ok_or_else(|| {
         Stop::failed(FailureClass::Boot, format!("{name} was not on within {}", format_duration(timing.boot)))
     })
+}
+
+/// Powers a droplet on if it is off. Returns `None` if it is gone, or if a person has powered it off.
+pub async fn ensure_on(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> Result<Option<Droplet>, Stop> {
+    match work.read_droplet(id).await? {
+        Some(droplet) if droplet.is_off() => {
+            let actions = work.read(|| work.run.cloud.actions(id)).await?.unwrap_or_default();
+            if actions.first().is_some_and(|last| ["shutdown", "power_off"].contains(&last.kind.as_str())) {
+                return Ok(None);
+            }
+            power_on(work, &droplet).await.map(Some)
+        }
+        other => Ok(other),
+    }
+}
+
+/// Reboots a droplet, and waits for the end of the action: its status may never change.
+pub async fn reboot(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, method: RebootMethod) -> Result<(), Stop> {
+    let (Droplet { id, name, .. }, limit) = (droplet, work.run.spec.timing.boot);
+    work.enter(Phase::Boot);
+    let action = request_reboot(work, droplet, method).await?;
+    let has_ended = |response: Result<DropletAction, CloudError>| match response {
+        Ok(action) => Ok(Some(action.status).filter(|status| *status != ActionStatus::InProgress)),
+        Err(error) if error.is_not_found() => Ok(None),
+        Err(error) => Err(error),
+    };
+    let text = match work.poll(limit, || work.run.cloud.action(*id, action), has_ended).await? {
+        Some(ActionStatus::Completed) => return Ok(()),
+        Some(_) => format!("DigitalOcean could not reboot {name}"),
+        None => format!("DigitalOcean did not finish the reboot of {name} within {}", format_duration(limit)),
+    };
+    Err(Stop::failed(FailureClass::Boot, text))
+}
+
+/// Repeats the request only if it has certainly had no effect. After a lost response, it searches for the action instead.
+async fn request_reboot(
+    work: &DropletWork<'_, impl Cloud>,
+    droplet: &Droplet,
+    method: RebootMethod,
+) -> Result<ActionId, Stop> {
+    let (cloud, limit, id) = (&work.run.cloud, work.run.spec.timing.attach, droplet.id);
+    let since = cloud.clock().now();
+    let is_final = |response: Result<ActionId, CloudError>| match response {
+        Err(error) if !error.may_have_succeeded() => Err(error),
+        response => Ok(Some(response)),
+    };
+    match work.poll(limit, || cloud.reboot(id, method), is_final).await? {
+        Some(Ok(action)) => return Ok(action),
+        Some(Err(error)) => work.note(format!("{error}; checking whether the reboot has started")),
+        None => {}
+    }
+    let is_ours = |action: &&DropletAction| {
+        action.kind == method.action() && elapsed(action.started_at, since) <= CLOCK_TOLERANCE
+    };
+    let find = |response: Result<Vec<DropletAction>, CloudError>| Ok(response?.iter().find(is_ours).map(|it| it.id));
+    work.poll(limit, || cloud.actions(id), find).await?.ok_or_else(|| {
+        let text = format!("DigitalOcean did not confirm the request, and shows no reboot of {}", droplet.name);
+        Stop::failed(FailureClass::Api, text)
+    })
+}
+
+/// Waits for the end of a reboot that another operation has started, but no longer than that would have.
+pub async fn wait_for_reboot(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> Result<(), Stop> {
+    let kinds = [RebootMethod::Graceful, RebootMethod::PowerCycle].map(RebootMethod::action);
+    let is_running = |it: &DropletAction| it.status == ActionStatus::InProgress && kinds.contains(&it.kind.as_str());
+    let has_ended = |response: Result<Vec<DropletAction>, CloudError>| match response {
+        Ok(actions) if actions.iter().any(is_running) => {
+            work.note("the reboot is still running");
+            Ok(None)
+        }
+        Err(error) if !error.is_not_found() => Err(error),
+        _ => Ok(Some(())),
+    };
+    work.poll(work.run.spec.timing.boot, || work.run.cloud.actions(id), has_ended).await.map(drop)
 }

@@ -1,5 +1,5 @@
 //! The kinds of operations, one file for each: its words, its plan with the price, and the steps of `droplet` that it is composed
-//! of. A new kind is a file here, one line in each list below, and a key or a command that requests it.
+//! of. A new kind is a file here, a variant of [`Intent`], and a key or a command that requests it.
 
 mod attach;
 mod deploy;
@@ -7,6 +7,7 @@ mod detach;
 mod down;
 mod limit;
 mod power_on;
+pub(super) mod reboot;
 mod recover;
 mod replace;
 mod roll;
@@ -16,6 +17,8 @@ pub use down::removal_requests;
 pub use recover::{has_unfinished, unfinished_clones};
 pub use roll::RollingTask;
 pub use up::new_droplet;
+
+use futures::FutureExt;
 
 use super::plan::PlanContext;
 use super::result::{DropletResult, Stop};
@@ -63,7 +66,7 @@ pub enum Selection {
 }
 
 impl OperationKind {
-    /// All kinds.
+    /// All kinds that a [`Change`] can have.
     pub const ALL: [&'static Self; 10] = [
         Self::UP,
         Self::DOWN,
@@ -182,6 +185,8 @@ impl<C: Cloud> Run<C> {
         let change = match &self.order.intent {
             Intent::Change(change) => change,
             Intent::RemoveIdle => return self.recover().await,
+            // With its type erased, callers stay within the compiler's recursion limit.
+            Intent::Reboot(_, method) => return self.reboot(*method).boxed().await,
         };
         match *change {
             Change::Up(_) => self.up().await,

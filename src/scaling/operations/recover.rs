@@ -1,25 +1,25 @@
 //! Finishes or undoes operations whose controller died, or gave up because the API failed. The tags on a clone say what was
 //! intended. A clone that was being added is brought into service if there is still time and room, and removed otherwise. A
-//! clone that was being removed is removed, and a droplet that was out for a command is put back.
+//! clone that was being removed is removed, and a droplet that was out for a command or a reboot is put back.
 //! Clones without such a tag are left alone, whatever their state.
 //! This includes the operations of version `2f7c62e`, and additions that had to wait until DigitalOcean created the clone.
 
 use std::time::Duration;
 
-use futures::future;
+use futures::{FutureExt, future};
 
 use super::down::marked_removal_requests;
 use super::replace::is_broken;
 use crate::cloud::Cloud;
 use crate::cluster::{
-    Droplet, DropletId, DropletStatus, FailureClass, Member, Observation, OperationTag, Release, Stage, elapsed,
-    legacy, parse_replaces,
+    Droplet, DropletId, DropletStatus, FailureClass, Member, Observation, OperationTag, REBOOTING_TAG, Release, Stage,
+    elapsed, legacy, parse_replaces,
 };
 use crate::policy::{Refusal, ScalingAction};
 use crate::release::Rollout;
 use crate::scaling::droplet::balancer::HealthResults;
 use crate::scaling::droplet::leave::{FINISHING, REMOVED, RemovalTerms};
-use crate::scaling::droplet::{TaggedClone, creation, join, outside};
+use crate::scaling::droplet::{TaggedClone, creation, join, outside, rebooting};
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::scaling::result::{DropletResult, Stop};
 use crate::scaling::run::{DropletWork, Remains, Run};
@@ -108,7 +108,11 @@ impl<C: Cloud> Run<C> {
             .into_iter()
             .map(|(work, clone)| async move { work.end(recover_addition(&work, observation, clone).await) });
         let rolling = rolling.into_iter().map(|(work, member)| async move {
-            work.end(outside::end_rolling(&work, member, HealthResults::Any).await)
+            work.end(if member.droplet.has_tag(REBOOTING_TAG) {
+                rebooting::recover(&work, &member.droplet).boxed().await
+            } else {
+                outside::end_rolling(&work, member, HealthResults::Any).await
+            })
         });
         let (mut results, returned) = future::join(future::join_all(additions), future::join_all(rolling)).await;
         results.extend(returned);

@@ -1,0 +1,95 @@
+//! Takes a droplet out of service for a reboot, and brings it back. Its rebooting tag leads recovery to it.
+//!
+//! Earlier versions ignore that tag. Behind a load balancer, the droplet also has the rolling tag, by which `4f3f7fc` puts it back. A
+//! worker must not have it: that version could never remove it, and would stop scaling.
+
+use super::{Form, power};
+use crate::cloud::Cloud;
+use crate::cluster::{
+    DETACHED_TAG, Droplet, DropletId, FailureClass, Observation, REBOOTING_TAG, RETIRED_TAG, ROLLING_TAG,
+};
+use crate::scaling::Phase;
+use crate::scaling::result::{Achievement, Done, DropletResult, HOW_TO_PUT_BACK, Stop};
+use crate::scaling::run::{DropletWork, Remains};
+
+const BACK: Achievement = Achievement::new(["is back in service", "are back in service"]);
+const LEFT_ALONE: Achievement = Achievement::new([
+    "was powered off, taken out or deleted meanwhile",
+    "were powered off, taken out or deleted meanwhile",
+]);
+
+/// What is known about a droplet that returns.
+#[derive(Debug, Clone, Copy)]
+pub enum Comeback {
+    /// It may have booted, so it has to pass the health check again. Then this is achieved.
+    Booted(Achievement),
+    /// The reboot was cancelled or has failed. A droplet that hangs would only delay that news.
+    Unchanged,
+}
+
+pub async fn take_out(
+    work: &DropletWork<'_, impl Cloud>,
+    id: DropletId,
+    observation: &Observation,
+) -> Result<(), Stop> {
+    work.set_remains(Some(Remains::Visible));
+    work.tag(REBOOTING_TAG, id).await?;
+    Form::of(&work.run.spec).step_out(work, id, observation).await
+}
+
+/// Brings a droplet back, and removes its tags. They stay if another attempt could help.
+pub async fn bring_back(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, comeback: Comeback) -> DropletResult {
+    let result = match rejoin(work, droplet, comeback).await {
+        // A late response may have hidden that it is off.
+        Err(stop @ Stop::Failed { class: FailureClass::Health, .. }) if !may_be_off(work, droplet.id).await => {
+            Err(stop)
+        }
+        Err(stop) => return Err(stop.and(HOW_TO_PUT_BACK)),
+        done => done,
+    };
+    remove_tags(work, droplet.id).await.map_err(|stop| stop.and(HOW_TO_PUT_BACK))?;
+    result
+}
+
+/// Brings a droplet back after its operation was interrupted. The reboot is never repeated.
+pub async fn recover(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> DropletResult {
+    // An earlier version has ignored the tag.
+    if [DETACHED_TAG, RETIRED_TAG].iter().any(|tag| droplet.has_tag(tag)) {
+        return remove_tags(work, droplet.id).await.map(|()| Done::new(&droplet.name, LEFT_ALONE));
+    }
+    work.enter(Phase::Boot);
+    power::wait_for_reboot(work, droplet.id).await?;
+    bring_back(work, droplet, Comeback::Booted(BACK)).await
+}
+
+async fn rejoin(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, comeback: Comeback) -> DropletResult {
+    let (form, name) = (Form::of(&work.run.spec), &droplet.name);
+    let Some(droplet) = power::ensure_on(work, droplet.id).await? else { return Ok(Done::new(name, LEFT_ALONE)) };
+    let observation = work.read_cluster().await?;
+    form.step_in(work, droplet.id, &observation).await?;
+    Ok(match comeback {
+        Comeback::Booted(what) => Done::new(name, what).and(form.check_anew(work, &droplet, &observation).await?),
+        Comeback::Unchanged => Done::new(name, BACK),
+    })
+}
+
+async fn may_be_off(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> bool {
+    work.read_droplet(id).await.map_or(true, |droplet| droplet.is_some_and(|droplet| droplet.is_off()))
+}
+
+async fn remove_tags(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> Result<(), Stop> {
+    work.enter(Phase::Cleanup);
+    for tag in tags(Form::of(&work.run.spec)).iter().rev() {
+        work.untag(tag, id).await?;
+    }
+    work.set_remains(None);
+    Ok(())
+}
+
+/// The tags of a droplet that is out of service, in the order in which it gets them.
+pub fn tags(form: Form) -> &'static [&'static str] {
+    match form {
+        Form::Balancer => &[REBOOTING_TAG, ROLLING_TAG],
+        Form::Jobs => &[REBOOTING_TAG],
+    }
+}
