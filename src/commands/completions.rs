@@ -43,6 +43,7 @@ pub fn run(shell: Shell, console: Console) -> Result<Exit, Failure> {
 pub fn complete() {
     let clones = || droplets(|role| role == Role::Clone);
     let guests = || droplets(|role| role == Role::Guest);
+    let managed = || droplets(|role| role != Role::Guest);
     let all = || droplets(|_| true);
     let on = move |command: clap::Command| {
         let words = move || all().into_iter().chain([CompletionCandidate::new(UNHEALTHY)]).collect();
@@ -54,6 +55,7 @@ pub fn complete() {
             .mut_subcommand("down", |down| down.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(clones))))
             .mut_subcommand("adopt", |adopt| adopt.mut_arg("names", |arg| arg.add(ArgValueCandidates::new(guests))))
             .mut_subcommand("ssh", |ssh| ssh.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(all))))
+            .mut_subcommand("reboot", |it| it.mut_arg("name", |arg| arg.add(ArgValueCandidates::new(managed))))
             .mut_subcommand("run", on)
             .mut_subcommand("logs", on)
     };

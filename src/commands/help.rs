@@ -61,7 +61,11 @@ const SECTIONS: [HelpSection; 6] = [
         rare: &["limits", "backtest"],
     },
     HelpSection { title: "Release", common: &["deploy"], rare: &[] },
-    HelpSection { title: "Debug", common: &["logs", "ssh", "run"], rare: &["detach", "attach", "power-on", "unlock"] },
+    HelpSection {
+        title: "Debug",
+        common: &["logs", "ssh", "run"],
+        rare: &["detach", "attach", "power-on", "reboot", "unlock"],
+    },
     HelpSection { title: "More", common: &[], rare: &["simulate", "completions", "man", "version", "help"] },
 ];
 

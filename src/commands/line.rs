@@ -1,11 +1,13 @@
 //! The command line: the list of commands. The arguments of each one are beside its code.
 
-use clap::{CommandFactory, Parser, Subcommand};
+use std::path::PathBuf;
+
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use super::{
     AdoptArgs, AttachArgs, AutoArgs, BacktestArgs, DemoArgs, DeployArgs, DoctorArgs, DownArgs, DropletArgs, Global,
     HistoryArgs, InitArgs, LimitsArgs, LogsArgs, PauseArgs, RunArgs, ScaleArgs, SimulateArgs, SshArgs, StatusArgs,
-    TopArgs, UnlockArgs, UpArgs, help, report,
+    TopArgs, UnlockArgs, UpArgs, help, reboot, report,
 };
 
 /// These commands change something without asking. Scripts pass `--yes` to them all the same.
@@ -14,13 +16,32 @@ fn accept_yes(command: clap::Command) -> clap::Command {
     if ["auto", "limits", "pause", "resume", "run"].contains(&command.get_name()) { command.arg(yes) } else { command }
 }
 
-/// Returns the program's command line. [`Cli`] rejects the flags that are added here, since it would lose them.
+/// Returns the program's command line. [`Cli`] rejects the commands and flags that are added here, since it would lose them.
+#[doc(hidden)]
+#[must_use]
 pub fn command() -> clap::Command {
-    Cli::command().mut_subcommand("doctor", report::add_flag)
+    Cli::command().subcommand(reboot::command()).mut_subcommand("doctor", report::add_flag)
 }
 
 fn commands() -> clap::Command {
-    CliCommand::augment_subcommands(clap::Command::new("dropscale"))
+    CliCommand::augment_subcommands(clap::Command::new("dropscale")).subcommand(reboot::command())
+}
+
+/// What a command line has beyond [`Cli`].
+#[derive(Debug, Default)]
+pub struct LaterArgs {
+    pub report: Option<PathBuf>,
+    pub reboot: Option<reboot::RebootArgs>,
+}
+
+/// Reads a command line that [`command`] has accepted. For a command that [`Cli`] lacks, it only has the global options.
+pub fn parse(matches: &ArgMatches) -> Result<(Cli, LaterArgs), clap::Error> {
+    let later = LaterArgs { report: report::path(matches).map(Into::into), reboot: reboot::args(matches).transpose()? };
+    let cli = match later.reboot {
+        Some(_) => Cli { command: None, global: Global::from_arg_matches(matches)? },
+        None => Cli::from_arg_matches(matches)?,
+    };
+    Ok((cli, later))
 }
 
 /// Monitor and autoscale a cluster of DigitalOcean Droplets from the terminal

@@ -21,6 +21,7 @@ mod logs;
 mod man;
 mod operator;
 mod pause;
+mod reboot;
 mod rehearse;
 mod report;
 mod rolling;
@@ -34,11 +35,8 @@ mod text;
 mod top;
 mod unlock;
 
-use std::path::Path;
-
 pub use adopt::AdoptArgs;
 pub use backtest::BacktestArgs;
-use clap::FromArgMatches;
 pub use completions::complete;
 pub use demo::DemoArgs;
 pub use deploy::DeployArgs;
@@ -47,6 +45,9 @@ pub use help::{EXAMPLES, EXIT_CODES};
 pub use history::HistoryArgs;
 pub use init::InitArgs;
 pub use limits::LimitsArgs;
+use line::LaterArgs;
+#[doc(hidden)]
+pub use line::command as command_line;
 pub use line::{Cli, CliCommand};
 pub use logs::LogsArgs;
 pub use pause::PauseArgs;
@@ -75,25 +76,25 @@ pub use crate::service::AutoArgs;
 /// Runs the command of a command line. Returns its exit code.
 #[must_use]
 pub fn run(cli: &Cli) -> Exit {
-    run_with_report(cli, None)
+    run_with(cli, &LaterArgs::default())
 }
 
-/// Runs the command line of this process, which has flags that [`Cli`] has no field for.
+/// Runs the command line of this process, which has commands and flags that [`Cli`] has no field for.
 #[doc(hidden)]
 #[must_use]
 pub fn run_process() -> Exit {
     let matches = line::command().get_matches();
-    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut line::command()).exit());
-    run_with_report(&cli, report::path(&matches))
+    let (cli, later) = line::parse(&matches).unwrap_or_else(|error| error.format(&mut line::command()).exit());
+    run_with(&cli, &later)
 }
 
-fn run_with_report(cli: &Cli, report: Option<&Path>) -> Exit {
+fn run_with(cli: &Cli, later: &LaterArgs) -> Exit {
     let environment = Environment::current();
     let mut console = Console::new(&cli.global, &environment);
     if matches!(&cli.command, Some(CliCommand::Auto(args)) if args.watch) {
         console = console.non_blocking();
     }
-    let exit = run_logged(cli, report, &environment, console).unwrap_or_else(|failure| {
+    let exit = run_logged(cli, later, &environment, console).unwrap_or_else(|failure| {
         let flags = ClusterFlags::with_cluster(&cli.global, cli.global.flags.cluster.clone());
         let message = failure.message.map(|message| flags.complete(&message));
         console.fail(&Failure { message, ..failure })
@@ -103,15 +104,15 @@ fn run_with_report(cli: &Cli, report: Option<&Path>) -> Exit {
 }
 
 /// Runs the command, with a log file if there is one.
-fn run_logged(cli: &Cli, report: Option<&Path>, environment: &Environment, console: Console) -> Result<Exit, Failure> {
-    let Some(path) = &cli.global.log_file else { return dispatch(cli, report, environment, console) };
+fn run_logged(cli: &Cli, later: &LaterArgs, environment: &Environment, console: Console) -> Result<Exit, Failure> {
+    let Some(path) = &cli.global.log_file else { return dispatch(cli, later, environment, console) };
     let file = diagnostics::start_file(path, &cli.global, console)?;
-    let exit = dispatch(cli, report, environment, console);
+    let exit = dispatch(cli, later, environment, console);
     file.drain();
     exit
 }
 
-fn dispatch(cli: &Cli, report: Option<&Path>, environment: &Environment, console: Console) -> Result<Exit, Failure> {
+fn dispatch(cli: &Cli, later: &LaterArgs, environment: &Environment, console: Console) -> Result<Exit, Failure> {
     let global = &cli.global;
     let open = || {
         diagnostics::start(global, console);
@@ -119,6 +120,9 @@ fn dispatch(cli: &Cli, report: Option<&Path>, environment: &Environment, console
     };
     let operate =
         |kind, name, yes| change(&open()?, console, async |it| scale::run(kind, name, yes, it, console).await);
+    if let Some(args) = &later.reboot {
+        return change(&open()?, console, async |it| reboot::run(args, it, console).await);
+    }
     match &cli.command {
         Some(CliCommand::Info) => block_on(info::run(&open()?, console)),
         Some(CliCommand::Status(args)) => {
@@ -153,7 +157,7 @@ fn dispatch(cli: &Cli, report: Option<&Path>, environment: &Environment, console
             block_on(backtest::run(args, global, environment, console))
         }
         Some(CliCommand::Adopt(args)) => change(&open()?, console, async |it| adopt::run(args, it, console).await),
-        Some(CliCommand::Doctor(args)) => match report {
+        Some(CliCommand::Doctor(args)) => match &later.report {
             Some(path) => {
                 diagnostics::start(global, console);
                 block_on(report::run(path, args, global, environment, console))

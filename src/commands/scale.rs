@@ -19,8 +19,8 @@ use crate::program::options::OutputFormat;
 use crate::program::session::{ApiController, Session};
 use crate::program::{Stream, json};
 use crate::scaling::{
-    Change, OperationKind, OperationState, Order, Outcome, Plan, PlanOptions, Reporter, Selection, change_to_count,
-    has_unfinished,
+    Change, Intent, OperationKind, OperationState, Order, Outcome, Plan, PlanOptions, Reporter, Selection,
+    change_to_count, has_unfinished,
 };
 use crate::worker::Evaluation;
 
@@ -177,13 +177,32 @@ async fn scale(
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let plan = change.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED)?;
-    let question = change.kind().questions[usize::from(plan.droplet_count() > 1)];
-    if !Preview::new(&plan, console.style).confirm(yes, question, Stream::Out, session, console)? {
-        return Ok(Exit::Done);
-    }
-    // The droplets that the user confirms, even if newer ones appear.
-    let order = Order::requested(plan.change);
+    let Some(order) = ask(&change.clone().into(), yes, evaluation, session, console)? else { return Ok(Exit::Done) };
+    execute(order, evaluation, controller, session, console).await
+}
+
+/// Shows what an operation would do, and asks for confirmation. Returns `None` in a dry run.
+pub fn ask(
+    intent: &Intent,
+    yes: bool,
+    evaluation: &Evaluation,
+    session: &Session,
+    console: Console,
+) -> Result<Option<Order>, Failure> {
+    let plan = intent.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED)?;
+    let question = intent.kind().questions[usize::from(plan.droplet_count() > 1)];
+    let is_confirmed = Preview::new(&plan, console.style).confirm(yes, question, Stream::Out, session, console)?;
+    Ok(is_confirmed.then(|| Order::requested(intent.as_planned(&plan))))
+}
+
+/// Runs a confirmed operation, and shows its result.
+pub async fn execute(
+    order: Order,
+    evaluation: &Evaluation,
+    controller: ApiController,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
     let state = Operator::new(controller, session, console)?.scale(order, evaluation).await?;
     console.show(|| json::operation(&state), || session.command_flags.complete(&result(&state, console.style)))?;
     Ok(exit_code(&state))

@@ -6,6 +6,7 @@ mod errors;
 mod habits;
 mod init;
 mod output;
+mod reboot;
 mod rehearse;
 mod report;
 mod scale;
@@ -57,16 +58,19 @@ fn keys(value: &Value) -> Vec<&str> {
 
 /// Runs the program in a terminal. Returns its exit code and the output.
 pub fn in_terminal(api: &str, arguments: &[&str], typed: &str) -> (u32, String) {
-    use portable_pty::{CommandBuilder, PtySize, native_pty_system};
     let home = tempfile::tempdir().unwrap();
+    type_into(&program(home.path(), api, arguments), typed)
+}
+
+fn type_into(plain: &Command, typed: &str) -> (u32, String) {
+    use portable_pty::{CommandBuilder, PtySize, native_pty_system};
     let pair = native_pty_system().openpty(PtySize { rows: 50, cols: 200, pixel_width: 0, pixel_height: 0 }).unwrap();
-    let plain = program(home.path(), api, arguments);
     let mut command = CommandBuilder::new(plain.get_program());
     command.env_clear();
     for (name, value) in plain.get_envs() {
         command.env(name, value.unwrap());
     }
-    command.args(arguments);
+    command.args(plain.get_args());
     let mut child = pair.slave.spawn_command(command).unwrap();
     drop(pair.slave);
     let mut reader = pair.master.try_clone_reader().unwrap();

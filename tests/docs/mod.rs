@@ -10,9 +10,8 @@ use std::fmt::Write;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use clap::CommandFactory;
 use dropscale::cluster::{Metric, tags_markdown};
-use dropscale::commands::Cli;
+use dropscale::commands::command_line;
 use dropscale::config::{Fallback, FieldInfo, example_file, fields, parse_str};
 use dropscale::glossary;
 use dropscale::policy::{Policy, Thresholds};
@@ -102,7 +101,7 @@ fn the_tags_page_contains_every_tag() {
 
 #[test]
 fn the_commands_page_contains_the_help() {
-    let help = Cli::command().term_width(100).render_long_help();
+    let help = command_line().term_width(100).render_long_help();
     assert_generated("docs/commands.md", &[("help", &format!("```text\n{help}```"))]);
 }
 

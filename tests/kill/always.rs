@@ -10,6 +10,7 @@ use dropscale::simulator::{Call, World};
 pub const BASE: &str = "web-base";
 pub const TAG: &str = "web";
 pub const OWNERSHIP: &str = "dropscale:clone:web:web";
+pub const REBOOT_TAGS: [&str; 2] = ["dropscale-rebooting", "dropscale-rolling"];
 
 /// Checks every request from now on.
 pub fn watch(world: &mut World, bounds: (usize, usize)) -> Arc<Mutex<Checks>> {
@@ -34,6 +35,10 @@ pub struct Seen {
 impl Seen {
     fn is_in_operation(&self) -> bool {
         self.tags.iter().any(|tag| operation(tag).is_some())
+    }
+
+    fn is_rebooting(&self) -> bool {
+        self.tags.contains(REBOOT_TAGS[0])
     }
 }
 
@@ -107,6 +112,7 @@ impl Checks {
         let target: Option<u64> = target.filter(|_| call.method != "GET");
         if let Some((id, seen)) = target.and_then(|id| self.droplets.get_key_value(&id))
             && !(self.clones.contains(id) && seen.is_in_operation())
+            && !(call.method == "POST" && seen.is_rebooting() && !seen.is_attached)
         {
             let violation = format!("no operation works on {}", seen.name);
             self.report(call, &violation);
@@ -174,14 +180,19 @@ impl Checks {
                 (true, true) => old.is_attached.then_some("was deleted while it was attached"),
             };
         };
-        let mut changed_tags = old.tags.symmetric_difference(&new.tags);
+        let is_of_reboot = |tag: &&String| (is_clone || old.name == BASE) && REBOOT_TAGS.contains(&tag.as_str());
+        let mut changed_tags = old.tags.symmetric_difference(&new.tags).filter(|tag| !is_of_reboot(tag));
+        let was_moved = old.is_attached != new.is_attached && !old.is_rebooting();
+        if old.is_rebooting() && !new.is_rebooting() && !new.is_attached {
+            return Some("was left detached by a reboot");
+        }
         if !is_clone {
             let may_change = |tag: &String| old.name == BASE && is_base_tag(tag);
-            let is_changed = old.is_attached != new.is_attached || !changed_tags.all(may_change);
+            let is_changed = was_moved || !changed_tags.all(may_change);
             return is_changed.then_some("is not ours and was changed");
         }
         let is_in_operation = old.is_in_operation();
-        if old.is_attached != new.is_attached && !is_in_operation {
+        if was_moved && !is_in_operation {
             return Some("was attached or detached without an operation");
         }
         let is_check =

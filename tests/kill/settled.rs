@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use dropscale::simulator::World;
 
-use super::always::{OWNERSHIP, TAG};
+use super::always::{OWNERSHIP, REBOOT_TAGS, TAG};
 
 /// The clones that do not serve or that an operation still works on, and droplets that the load balancer should have.
 pub fn unsettled_droplets(world: &World, clones: &BTreeSet<u64>) -> Vec<String> {
@@ -18,6 +18,8 @@ pub fn unsettled_droplets(world: &World, clones: &BTreeSet<u64>) -> Vec<String> 
             left.push(format!("{name} is {status}, attached: {is_attached}, {tags:?}"));
         }
     }
+    let rebooting = world.droplets().filter(|droplet| REBOOT_TAGS.iter().any(|tag| droplet.tags.contains(*tag)));
+    left.extend(rebooting.map(|droplet| format!("{} has {:?}", droplet.name, droplet.tags)));
     let cluster: BTreeSet<u64> = world.droplets().filter(|d| d.tags.contains(TAG)).map(|d| d.id).collect();
     if members != cluster {
         left.push(format!("the load balancer has {members:?}, the cluster {cluster:?}"));

@@ -96,9 +96,14 @@ pub const REHEARSE: Setup = Setup {
     ..UP
 };
 
+pub const REBOOT: Setup =
+    Setup { name: "reboot", command: &["reboot", "web001", "--yes"], min: 2, expected: &[&["web001"]], ..UP };
+pub const REBOOT_BASE: Setup =
+    Setup { name: "power cycle of the base", command: &["reboot", "web-base", "--power-cycle", "--yes"], ..REBOOT };
+
 /// Those whose load balancer names its members by id.
 pub const BY_ID: [Setup; 6] = [UP, DOWN, AUTO_UP, AUTO_DOWN, AUTO_RECOVERS, REHEARSE];
-pub const ALL: [Setup; 12] = [
+pub const ALL: [Setup; 14] = [
     UP,
     DOWN,
     AUTO_UP,
@@ -111,6 +116,8 @@ pub const ALL: [Setup; 12] = [
     REHEARSE,
     UP_LATE,
     DOWN_LATE,
+    REBOOT,
+    REBOOT_BASE,
 ];
 
 fn leave_unfinished(world: &mut World) {

@@ -1,0 +1,90 @@
+//! `reboot`.
+
+use serde_json::json;
+
+use super::{in_terminal, keys, quick, quick_config, type_into};
+use crate::jobs::commands::{QUICK, program};
+use crate::jobs::configuration;
+use crate::simulated_api::{Api, changes, scenario};
+
+fn reboots(api: &Api) -> Vec<&'static str> {
+    let kinds = api.world.with(|world| world.all_actions().map(|action| action.kind).collect::<Vec<_>>());
+    kinds.into_iter().filter(|kind| *kind != "create" && *kind != "snapshot").collect()
+}
+
+#[test]
+fn reboot_sends_the_requests_of_its_dry_run_and_ends_with_the_droplet_in_service() {
+    for name in ["base", "web001"] {
+        let api = Api::new(1, 0.25);
+        let (code, planned, err) = quick(&api, &["reboot", name, "--dry-run"]);
+        assert!(code == 0 && api.is_unchanged(), "{planned} {err}");
+        let (code, document, err) = quick(&api, &["reboot", name, "--yes", "--output", "json"]);
+        assert_eq!(
+            (code, &document["msg"]),
+            (0, &json!(format!("{name} was rebooted and is back in service"))),
+            "{err}"
+        );
+        assert_eq!(
+            (&keys(&document)[..2], &document["operation"]["kind"]),
+            (&["success", "msg"][..], &json!("reboot"))
+        );
+        assert_eq!((reboots(&api), api.members().len(), api.tags(name, "dropscale-r").len()), (vec!["reboot"], 2, 0));
+
+        let requests = planned["requests"].as_array().or(planned["plan"]["requests"].as_array()).unwrap().iter();
+        let mut planned: Vec<String> =
+            requests.map(|it| format!("{} {}", it["method"], it["path"]).replace('"', "")).collect();
+        let mut sent = changes(api.requests());
+        for list in [&mut planned, &mut sent] {
+            list.retain(|request| !request.contains("<lock>") && !request.contains(":claim:"));
+        }
+        assert_eq!(sent, planned);
+    }
+}
+
+#[test]
+fn reboot_changes_nothing_unless_it_is_confirmed_and_possible() {
+    let (api, home) = (Api::new(1, 0.25), tempfile::tempdir().unwrap());
+    for (line, expected) in [("web001", 3), ("web001 --yes --read-only", 3), ("web077 --yes", 2)] {
+        let arguments: Vec<&str> = ["reboot"].into_iter().chain(line.split(' ')).collect();
+        assert_eq!(quick(&api, &arguments).0, expected, "{line}");
+    }
+    let path = quick_config(home.path(), "2s");
+    let (code, shown) = in_terminal(&api.url, &["--config", &path, "reboot", "web001"], "n\n");
+    assert!(code == 3 && shown.contains("It leaves lb first") && shown.contains("Reboot it? [y/N]"), "{shown}");
+    assert!(api.is_unchanged());
+
+    let alone = Api::new(0, 0.25);
+    let (code, document, _) = quick(&alone, &["reboot", "base", "--yes"]);
+    assert!(code == 3 && document.to_string().contains("Add a droplet with `dropscale up") && alone.is_unchanged());
+}
+
+#[test]
+fn yes_does_not_cut_the_power() {
+    let mut hanging = scenario(1, 0.25);
+    hanging.boot.ignored_shutdowns = 1.0;
+    let api = Api::of(&hanging);
+    let (code, document, _) = quick(&api, &["reboot", "web001", "--yes"]);
+    assert!(code == 1 && document.to_string().contains("reboot web001 --power-cycle"), "{document}");
+    assert_eq!((reboots(&api), api.members().len()), (vec!["reboot"], 2));
+    let (code, document, err) = quick(&api, &["reboot", "web001", "--yes", "--power-cycle"]);
+    assert!(code == 0 && err.contains("loses data"), "{document} {err}");
+    assert_eq!((reboots(&api), api.members().len()), (vec!["power_cycle", "reboot"], 2));
+}
+
+#[test]
+fn yes_does_not_interrupt_jobs() {
+    let (api, home) = (Api::new(1, 0.25), tempfile::tempdir().unwrap());
+    let path = home.path().join("config.toml");
+    let settings = format!("{QUICK}\ntarget.cpu = 60\nclone.check = ['/bin/sh', '-c', 'true']");
+    std::fs::write(&path, configuration(&settings)).unwrap();
+    let reboot = |flags: &[&str]| program(home.path(), &api, &[&["reboot", "web001"], flags].concat());
+    let exit_code = |flags: &[&str]| reboot(flags).output().unwrap().status.code().unwrap();
+    for flags in [&["--yes"][..], &["--yes", "--power-cycle"], &["--interrupt-jobs"]] {
+        assert_eq!(exit_code(flags), 3, "{flags:?}");
+    }
+    let (code, shown) = type_into(&reboot(&[]), "y\nn\n");
+    assert!(code == 3 && shown.contains("Interrupt its jobs? [y/N]") && api.is_unchanged(), "{shown}");
+    assert_eq!(type_into(&reboot(&[]), "y\ny\n").0, 0);
+    assert_eq!(exit_code(&["--yes", "--interrupt-jobs"]), 0);
+    assert_eq!(reboots(&api), ["reboot"; 2]);
+}
