@@ -253,7 +253,8 @@ pub fn start<C: Cloud>(runtime: &Runtime, cloud: Arc<C>, setup: Setup) -> Handle
 pub fn show(runtime: Runtime, handle: &Handle, options: watch::Receiver<Options>) -> Result<Exit, Failure> {
     let style = Style { ascii: options.borrow().ascii, ..Style::default() };
     let command_flags = options.borrow().command_flags.clone();
-    let shown = tui::run(handle.state.clone(), handle.commands.clone(), options);
+    let send_order = |cluster, order| handle.order(cluster, order);
+    let shown = tui::run_with_orders(handle.state.clone(), handle.commands.clone(), &send_order, options);
     let state = handle.state.clone();
     let before = Arc::clone(&state.borrow());
     runtime.block_on(handle.stop(STOP_TIMEOUT));

@@ -72,6 +72,8 @@ pub(super) const BINDINGS: &[Binding] = &[
     bind("detach", KeyAction::Operate("detach"), &[ch('D')], SCALING, "Take the droplet out of the load balancer"),
     bind("attach", KeyAction::Operate("attach"), &[ch('A')], SCALING, "Put the droplet behind the load balancer"),
     bind("power_on", KeyAction::Operate("power_on"), &[ch('P')], SCALING, "Power the droplet on"),
+    bind("reboot", KeyAction::Operate("reboot"), &[ch('b')], SCALING, "Reboot the droplet"),
+    bind("power_cycle", KeyAction::Operate("power_cycle"), &[], SCALING, "Reboot the droplet by cutting its power"),
     bind("auto", KeyAction::ToggleAuto, &[ch('a')], SCALING, "Turn autoscaling on or off"),
     bind("limits", KeyAction::Limits, &[ch('L')], SCALING, "Change the limits on every machine for a while"),
     bind("release", KeyAction::Page("release"), &[ch('R')], SCALING, "Show the release of a new version"),

@@ -24,6 +24,7 @@ use super::live_feed::LiveRequest;
 use super::mouse::Pointer;
 use super::view::{Context, Settings, Targets, Task, View};
 use crate::cluster::DropletId;
+use crate::scaling::Order;
 use crate::worker::{AppState, ClusterState, Command};
 
 /// The name of the log page. At most one is open.
@@ -87,6 +88,7 @@ pub struct App {
     reads_logs: bool,
     live_request: Option<LiveRequest>,
     tasks: Vec<Task>,
+    orders: Vec<(usize, Order)>,
 }
 
 impl App {
@@ -127,6 +129,7 @@ impl App {
             reads_logs: false,
             live_request: None,
             tasks: Vec::new(),
+            orders: Vec::new(),
         };
         app.open_first_page(None);
         app.update_time();
@@ -222,6 +225,12 @@ impl App {
             self.tasks.push(Task::ReadLogs(None));
         }
         mem::take(&mut self.tasks)
+    }
+
+    /// Returns the confirmed operations that no [`Task`] can express, each with the index of its cluster.
+    #[doc(hidden)]
+    pub fn take_orders(&mut self) -> Vec<(usize, Order)> {
+        mem::take(&mut self.orders)
     }
 
     fn set_paused(&mut self, is_paused: bool) {

@@ -19,6 +19,7 @@ use super::{App, Options, export};
 use crate::cluster::Droplet;
 use crate::findings::Level;
 use crate::logs::LogBatch;
+use crate::scaling::Order;
 use crate::ssh::retry_logins;
 use crate::worker::{AppState, Command};
 
@@ -52,6 +53,19 @@ pub fn run(
     commands: mpsc::Sender<Command>,
     options: watch::Receiver<Options>,
 ) -> Result<TuiExit, TuiError> {
+    run_with_orders(state, commands, &|_, _| false, options)
+}
+
+/// Passes an operation on a cluster to the worker. Returns false if that is impossible.
+type SendOrder<'a> = &'a dyn Fn(usize, Order) -> bool;
+
+/// Like [`run`], with the operations that no [`Command`] can express.
+pub(crate) fn run_with_orders(
+    state: watch::Receiver<Arc<AppState>>,
+    commands: mpsc::Sender<Command>,
+    send_order: SendOrder<'_>,
+    options: watch::Receiver<Options>,
+) -> Result<TuiExit, TuiError> {
     let tty = Arc::new(Tty::open(options.borrow().mouse)?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().map_err(TuiError::Terminal)?;
     let (send_control, control) = mpsc::channel(16);
@@ -60,7 +74,7 @@ pub fn run(
     let session = TerminalSession::begin(Arc::clone(&tty))?;
     terminal::watch_hangup(Arc::clone(&tty), send_control.clone()).map_err(TuiError::Terminal)?;
     terminal::read_input(tty, send_input, send_control).map_err(TuiError::Terminal)?;
-    runtime.block_on(EventLoop::new(session, state, commands, options).run(input, control))
+    runtime.block_on(EventLoop::new(session, state, commands, options).run(input, control, send_order))
 }
 
 /// The name of a saved file, or the error.
@@ -112,6 +126,7 @@ impl EventLoop {
         mut self,
         mut input: mpsc::Receiver<Event>,
         mut control: mpsc::Receiver<Control>,
+        send_order: SendOrder<'_>,
     ) -> Result<TuiExit, TuiError> {
         let commands = self.commands.clone();
         loop {
@@ -138,6 +153,7 @@ impl EventLoop {
                     let mut next = Some(event);
                     while let Some(event) = next {
                         let tasks = self.app.handle_event(&event);
+                        self.send_orders(send_order);
                         if let Some(exit) = self.run_tasks(tasks) {
                             return Ok(exit);
                         }
@@ -175,6 +191,15 @@ impl EventLoop {
                     self.needs_redraw = true;
                 }
                 () = sleep(redraw_after) => self.needs_redraw = true,
+            }
+        }
+    }
+
+    fn send_orders(&mut self, send_order: SendOrder<'_>) {
+        for (cluster, order) in self.app.take_orders() {
+            let name = order.kind().name;
+            if !send_order(cluster, order) {
+                self.app.toast(Level::Error, format!("{name} is not available here. Nothing was changed"));
             }
         }
     }

@@ -30,6 +30,7 @@ mod widgets;
 
 pub use app::App;
 pub use demo::DemoVersions;
+pub(crate) use event_loop::run_with_orders;
 pub use event_loop::{TuiExit, run};
 pub use live_feed::LiveRequest;
 pub use log_feed::LogRequest;

@@ -19,6 +19,7 @@ use crate::column::{self, Column};
 use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::logs::LogBatch;
+use crate::scaling::Order;
 use crate::text::add_flags;
 use crate::worker::{AppState, ClusterState, Command, cluster_flag};
 
@@ -251,6 +252,8 @@ pub enum Effect {
     Toast(Level, String),
     /// Does something outside of the screen.
     Run(Task),
+    /// Runs a confirmed operation on the cluster with this index. [`Task`] is released, and cannot express every one.
+    Order(usize, Order),
 }
 
 /// Something that the event loop does.

@@ -16,7 +16,7 @@ use crate::findings::Finding;
 use crate::next::{Attempts, Goal, Next, Situation, next};
 use crate::observe::Samples;
 use crate::policy::{Decision, Policy, Refusal};
-use crate::scaling::{Change, Operation, OperationState, Plan, PlanOptions};
+use crate::scaling::{Change, Intent, Operation, OperationState, Plan, PlanOptions};
 use crate::text::clean;
 
 /// Everything that a screen shows.
@@ -138,9 +138,13 @@ impl ClusterState {
     /// Plans a change that a person may request now. Data from before the end of our last operation may still show its lock.
     #[must_use]
     pub fn plan(&self, change: &Change) -> Option<Result<Plan, Refusal>> {
+        self.plan_intent(&change.clone().into())
+    }
+
+    pub(crate) fn plan_intent(&self, intent: &Intent) -> Option<Result<Plan, Refusal>> {
         let own = self.operation.as_ref().map(|operation| &operation.nonce);
         let options = PlanOptions { own, force: true };
-        Some(change.plan(
+        Some(intent.plan(
             self.observation.as_ref().filter(|_| self.group.is_none())?,
             &self.spec,
             &self.policy,

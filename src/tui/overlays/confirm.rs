@@ -14,7 +14,7 @@ use crate::cluster::{DropletId, plural};
 use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::policy::{Refusal, ScalingAction};
-use crate::scaling::{Change, Operation, OperationKind, Plan, PlannedDroplets, Selection};
+use crate::scaling::{Change, Intent, OperationKind, Order, Plan, PlannedDroplets, Selection};
 use crate::text::capitalize;
 use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
 use crate::tui::widgets::{RunningOperation, boxed_panel, overlay_area, scrollbar, scrolled_text, wrap};
@@ -28,8 +28,10 @@ const WIDTH: u16 = 66;
 /// What the user is asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Question {
-    /// Make this change?
-    Change(Change),
+    /// Run this operation?
+    Operate(Intent),
+    /// Run it although it interrupts jobs? This follows the first question.
+    InterruptJobs(Intent),
     /// Turn autoscaling on?
     Auto,
     /// Quit, although something stops with the program?
@@ -53,14 +55,16 @@ struct Dialog {
 #[derive(Debug, Clone, PartialEq, Default)]
 struct ConfirmedEffect {
     tasks: Vec<Task>,
+    order: Option<(usize, Order)>,
+    /// The question that has to be answered before anything happens.
+    next: Option<Question>,
     droplets: Option<PlannedDroplets>,
 }
 
 /// Asks whether to run an operation of the kind with this key, on this droplet if it is about one.
 pub fn confirm(key: &str, droplet: Option<DropletId>) -> Vec<Effect> {
-    let change = OperationKind::find(key).and_then(|kind| (kind.request)(droplet));
-    vec![match change {
-        Some(change) => Effect::Show(Box::new(Confirm::new(Question::Change(change)))),
+    vec![match Intent::of_key(key, droplet) {
+        Some(intent) => Effect::Show(Box::new(Confirm::new(Question::Operate(intent)))),
         None => Effect::Toast(Level::Info, "Select a droplet first".to_owned()),
     }]
 }
@@ -75,28 +79,39 @@ pub struct Confirm {
     /// The dialog as it was last drawn.
     drawn: Option<Dialog>,
     changed_at: Option<Instant>,
+    opened_at: Instant,
 }
 
 impl Confirm {
     /// Asks this question.
     #[must_use]
     pub fn new(question: Question) -> Self {
-        Self { question, is_accept_selected: false, scroll: 0, is_chosen: false, drawn: None, changed_at: None }
+        let opened_at = Instant::now();
+        Self {
+            question,
+            is_accept_selected: false,
+            scroll: 0,
+            is_chosen: false,
+            drawn: None,
+            changed_at: None,
+            opened_at,
+        }
     }
 
     /// Chooses the droplets as soon as nothing else is running. After that, the choice is fixed.
     fn choose_droplets(&mut self, cluster: &ClusterState) {
-        if let Question::Change(change @ Change::Down(Selection::Count(_))) = &self.question
+        if let Question::Operate(Intent::Change(change @ Change::Down(Selection::Count(_)))) = &self.question
             && !cluster.is_operating()
             && let Some(Ok(plan)) = cluster.plan(change)
         {
-            (self.question, self.is_chosen) = (Question::Change(plan.change), true);
+            (self.question, self.is_chosen) = (Question::Operate(plan.change.into()), true);
         }
     }
 
     fn describe_effect(&self, context: &Context) -> Dialog {
         let dialog = match &self.question {
-            Question::Change(change) => explain_change(context, change, self.is_chosen),
+            Question::Operate(intent) => explain_operation(context, intent, self.is_chosen),
+            Question::InterruptJobs(intent) => interrupt_jobs(context, intent),
             Question::Auto => turn_on_auto(context),
             Question::Quit => return quit(context),
         };
@@ -118,7 +133,17 @@ impl Confirm {
         if dialog.button.is_none() || !is_read {
             return Vec::new();
         }
-        std::iter::once(Effect::Close).chain(dialog.effect.tasks.into_iter().map(Effect::from)).collect()
+        let ConfirmedEffect { tasks, order, next, .. } = dialog.effect;
+        if let Some(question) = next {
+            return vec![Effect::Show(Box::new(Self::new(question)))];
+        }
+        let order = order.map(|(cluster, order)| Effect::Order(cluster, order));
+        std::iter::once(Effect::Close).chain(tasks.into_iter().map(Effect::from)).chain(order).collect()
+    }
+
+    /// Returns true while the key or the click that has answered the first question could also answer this one.
+    fn is_repeated(&self) -> bool {
+        matches!(self.question, Question::InterruptJobs(_)) && self.opened_at.elapsed() < TIME_TO_READ
     }
 
     /// Returns the label of the button that confirms.
@@ -147,6 +172,10 @@ impl View for Confirm {
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         Some(match action {
+            KeyAction::Accept if self.is_repeated() => {
+                self.opened_at = Instant::now();
+                Vec::new()
+            }
             KeyAction::Accept => self.accept(context),
             KeyAction::Open if self.is_accept_selected => self.accept(context),
             KeyAction::Open | KeyAction::Back => self.cancel(),
@@ -221,17 +250,17 @@ impl Confirm {
     }
 }
 
-/// Plans a change, or explains why that is impossible at the moment.
-fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
+/// Plans an operation, or explains why that is impossible at the moment.
+fn plan(context: &Context, intent: &Intent) -> Result<Plan, String> {
     // A release waits for its turn.
-    if context.cluster.is_operating() && !change.kind().is_of_release() {
+    if context.cluster.is_operating() && !intent.kind().is_of_release() {
         let time = RunningOperation::find(context).map(|running| format!(" ({})", running.time(context)));
         return Err(format!(
             "An operation is running{}. As soon as it has finished, you can confirm here.",
             time.unwrap_or_default()
         ));
     }
-    match context.cluster.plan(change) {
+    match context.cluster.plan_intent(intent) {
         Some(plan) => plan.map_err(|refusal| context.complete(&refusal.to_string())),
         None => Err("The cluster is still being read. Try again in a moment".to_owned()),
     }
@@ -254,22 +283,32 @@ fn describe_request(request: &ApiRequest) -> String {
     format!("{request}{body}")
 }
 
-fn explain_change(context: &Context, change: &Change, is_chosen: bool) -> Dialog {
-    let kind = change.kind();
-    let plan = match plan(context, change) {
+fn explain_operation(context: &Context, intent: &Intent, is_chosen: bool) -> Dialog {
+    let kind = intent.kind();
+    let plan = match plan(context, intent) {
         Ok(plan) => plan,
         Err(why) => return Dialog { title: kind.title.to_owned(), text: capitalize(&why), ..Dialog::default() },
     };
     let other = if is_chosen { "\n\nTo remove another clone, select it first." } else { "" };
-    let command = Command::Run { cluster: context.settings.cluster, operation: Operation::requested(plan.change) };
+    let order = Some((context.settings.cluster, Order::requested(intent.as_planned(&plan))));
+    let next = intent.question_about_jobs(&context.cluster.spec).map(|_| Question::InterruptJobs(intent.clone()));
     Dialog {
         title: format!("{}?", kind.title),
         text: format!("{}{other}", plan.text),
         warnings: warnings(context, &plan.warnings, kind),
         requests: plan.requests.iter().map(describe_request).collect(),
         button: Some(kind.button),
-        effect: ConfirmedEffect { tasks: vec![Task::Send(command)], droplets: Some(plan.droplets) },
+        effect: ConfirmedEffect { tasks: Vec::new(), order, next, droplets: Some(plan.droplets) },
     }
+}
+
+fn interrupt_jobs(context: &Context, intent: &Intent) -> Dialog {
+    let dialog = explain_operation(context, intent, false);
+    let Some(title) = intent.question_about_jobs(&context.cluster.spec).filter(|_| dialog.button.is_some()) else {
+        return dialog;
+    };
+    let effect = ConfirmedEffect { next: None, ..dialog.effect };
+    Dialog { title: title.to_owned(), button: Some("interrupt jobs"), effect, ..dialog }
 }
 
 fn turn_on_auto(context: &Context) -> Dialog {
@@ -287,7 +326,7 @@ fn turn_on_auto(context: &Context) -> Dialog {
         text,
         warnings: now.into_iter().collect(),
         button: Some("turn on"),
-        effect: ConfirmedEffect { tasks: vec![Task::Send(command)], droplets: None },
+        effect: ConfirmedEffect { tasks: vec![Task::Send(command)], ..ConfirmedEffect::default() },
         ..Dialog::default()
     }
 }
@@ -307,7 +346,7 @@ fn quit(context: &Context) -> Dialog {
     if lines.is_empty() {
         lines.push("Nothing is running any more.".to_owned());
     }
-    let effect = ConfirmedEffect { tasks: vec![Task::Quit], droplets: None };
+    let effect = ConfirmedEffect { tasks: vec![Task::Quit], ..ConfirmedEffect::default() };
     let (title, text) = ("Quit?".to_owned(), lines.join("\n\n"));
     Dialog { title, text, button: Some("quit"), effect, ..Dialog::default() }
 }

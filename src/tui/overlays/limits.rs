@@ -82,7 +82,9 @@ impl View for LimitsDialog {
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         match action {
             KeyAction::Open => match self.change(context) {
-                Ok(change) => return Some(vec![Effect::Show(Box::new(Confirm::new(Question::Change(change))))]),
+                Ok(change) => {
+                    return Some(vec![Effect::Show(Box::new(Confirm::new(Question::Operate(change.into()))))]);
+                }
                 Err(error) => self.error = Some(error),
             },
             KeyAction::Up => self.select((self.selected + LABELS.len() - 1) % LABELS.len()),

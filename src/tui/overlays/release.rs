@@ -25,7 +25,7 @@ pub fn take_back(context: &Context) -> Vec<Effect> {
 }
 
 fn confirm(deployment: Deployment) -> Vec<Effect> {
-    vec![Effect::Show(Box::new(Confirm::new(Question::Change(Change::Deploy(deployment)))))]
+    vec![Effect::Show(Box::new(Confirm::new(Question::Operate(Change::Deploy(deployment).into()))))]
 }
 
 /// Offers what `--extra` and `--retire-base` do where that makes a difference, and then asks for confirmation.

@@ -14,7 +14,7 @@ use crate::cluster::{
 };
 use crate::findings::Level;
 use crate::keymap::KeyAction;
-use crate::scaling::OperationKind;
+use crate::scaling::{Intent, OperationKind};
 use crate::tui::export::Records;
 use crate::tui::format::{UNKNOWN, age, date};
 use crate::tui::overlays::confirm;
@@ -168,10 +168,10 @@ fn details(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
 impl View for DropletPage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let is_possible = |kind: &&OperationKind| {
-            let change = (kind.request)(Some(self.id)).filter(|change| change.droplet() == Some(self.id));
-            change.and_then(|change| context.cluster.plan(&change)).is_some_and(|plan| plan.is_ok())
+            let intent = Intent::of_key(kind.key, Some(self.id)).filter(|intent| intent.droplet() == Some(self.id));
+            intent.and_then(|intent| context.cluster.plan_intent(&intent)).is_some_and(|plan| plan.is_ok())
         };
-        let changes = OperationKind::ALL.into_iter().filter(is_possible);
+        let changes = OperationKind::ALL.into_iter().chain([OperationKind::REBOOT]).filter(is_possible);
         let changes = changes.map(|kind| (KeyAction::Operate(kind.key), kind.button));
         let others = [(KeyAction::Copy, "copy"), (KeyAction::ShorterRange, ""), (KeyAction::LongerRange, "time range")];
         [(KeyAction::Back, "back"), (KeyAction::Ssh, "ssh"), (KeyAction::Logs, "logs")]

@@ -19,6 +19,7 @@ mod input;
 pub mod live;
 mod logs;
 mod pages;
+mod reboot;
 mod release;
 
 /// The app on a screen of a certain size.
