@@ -175,7 +175,7 @@ async fn the_power_is_only_cut_on_request() {
         let bench = cluster(1, &format!("boot.{boot}"));
         let (before, operation) = (bench.droplets(), bench.reboot("web001", Graceful).await);
         assert_failed(&operation, why);
-        assert_failed(&operation, "To cut its power, run `dropscale reboot web001 --power-cycle`");
+        assert_failed(&operation, "web001 was put back. To cut its power, run `dropscale reboot web001 --power-cycle`");
         assert_eq!((bench.reboots(), bench.droplets()), (vec!["reboot"], before));
     }
     let bench = cluster(1, "boot.ignored_shutdowns = 1.0");
@@ -371,4 +371,16 @@ async fn a_version_that_ignores_the_tags_does_not_remove_the_clone_after_a_kill(
         bench.serve_for(MINUTE).await;
         assert_eq!(bench.droplets(), before, "{phase:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_droplet_that_4f3f7fc_has_found_off_is_still_put_back() {
+    let bench = cluster(1, "");
+    let before = bench.droplets();
+    bench.kill_reboot(Phase::Boot).await;
+    // That version then only removes the rolling tag.
+    bench.by_hand("web001", World::power_off);
+    bench.by_hand("web001", |world, id| world.untag_droplet("dropscale-rolling", id)).unwrap();
+    bench.serve_for(MINUTE * 7).await;
+    assert_eq!(bench.droplets(), before);
 }

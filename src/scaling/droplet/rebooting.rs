@@ -13,6 +13,7 @@ use crate::scaling::result::{Achievement, Done, DropletResult, HOW_TO_PUT_BACK, 
 use crate::scaling::run::{DropletWork, Remains};
 
 const BACK: Achievement = Achievement::new(["is back in service", "are back in service"]);
+const PUT_BACK: Achievement = Achievement::new(["was put back", "were put back"]);
 const LEFT_ALONE: Achievement = Achievement::new([
     "was powered off, taken out or deleted meanwhile",
     "were powered off, taken out or deleted meanwhile",
@@ -69,7 +70,7 @@ async fn rejoin(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, comeback:
     form.step_in(work, droplet.id, &observation).await?;
     Ok(match comeback {
         Comeback::Booted(what) => Done::new(name, what).and(form.check_anew(work, &droplet, &observation).await?),
-        Comeback::Unchanged => Done::new(name, BACK),
+        Comeback::Unchanged => Done::new(name, PUT_BACK),
     })
 }
 
