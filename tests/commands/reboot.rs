@@ -1,5 +1,6 @@
 //! `reboot`.
 
+use dropscale::simulator::{ApiError, ApiFault, Call};
 use serde_json::json;
 
 use super::{in_terminal, keys, quick, quick_config, type_into};
@@ -87,4 +88,15 @@ fn yes_does_not_interrupt_jobs() {
     assert_eq!(type_into(&reboot(&[]), "y\ny\n").0, 0);
     assert_eq!(exit_code(&["--yes", "--interrupt-jobs"]), 0);
     assert_eq!(reboots(&api), ["reboot"; 2]);
+}
+
+#[test]
+fn the_client_does_not_repeat_a_reboot_whose_response_is_lost() {
+    for fault in [ApiFault::ResponseLost, ApiFault::ErrorAfter(ApiError::new(504, "Gateway Timeout"))] {
+        let api = Api::new(1, 0.25);
+        let is_reboot = |call: &Call| call.method == "POST" && call.path.ends_with("/actions");
+        api.world.with(|world| world.inject(move |call| if is_reboot(call) { fault.clone() } else { ApiFault::None }));
+        let (code, document, err) = quick(&api, &["reboot", "web001", "--yes"]);
+        assert_eq!((code, reboots(&api)), (0, vec!["reboot"]), "{document} {err}");
+    }
 }
