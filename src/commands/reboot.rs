@@ -40,7 +40,7 @@ pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Resu
     let evaluation = controller.evaluate().await?;
     let id = find_member(&evaluation.observation, &args.droplet.name, Role::Clone)?.droplet.id;
     let intent = Intent::Reboot(id, if args.power_cycle { RebootMethod::PowerCycle } else { RebootMethod::Graceful });
-    let Some(order) = scale::ask(&intent, args.droplet.yes, &evaluation, session, console)? else {
+    let Some(plan) = scale::ask(&intent, args.droplet.yes, &evaluation, session, console)? else {
         return Ok(Exit::Done);
     };
     if let Some(question) = intent.question_about_jobs(session.spec()).filter(|_| !args.interrupt_jobs) {
@@ -50,5 +50,5 @@ pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Resu
         }
         console.confirm(question)?;
     }
-    scale::execute(order, &evaluation, controller, session, console).await
+    scale::execute(&intent, &plan, &evaluation, controller, session, console).await
 }

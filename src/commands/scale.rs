@@ -177,8 +177,9 @@ async fn scale(
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let Some(order) = ask(&change.clone().into(), yes, evaluation, session, console)? else { return Ok(Exit::Done) };
-    execute(order, evaluation, controller, session, console).await
+    let intent = change.clone().into();
+    let Some(plan) = ask(&intent, yes, evaluation, session, console)? else { return Ok(Exit::Done) };
+    execute(&intent, &plan, evaluation, controller, session, console).await
 }
 
 /// Shows what an operation would do, and asks for confirmation. Returns `None` in a dry run.
@@ -188,22 +189,27 @@ pub fn ask(
     evaluation: &Evaluation,
     session: &Session,
     console: Console,
-) -> Result<Option<Order>, Failure> {
+) -> Result<Option<Plan>, Failure> {
     let plan = intent.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED)?;
     let question = intent.kind().questions[usize::from(plan.droplet_count() > 1)];
     let is_confirmed = Preview::new(&plan, console.style).confirm(yes, question, Stream::Out, session, console)?;
-    Ok(is_confirmed.then(|| Order::requested(intent.as_planned(&plan))))
+    Ok(is_confirmed.then_some(plan))
 }
 
-/// Runs a confirmed operation, and shows its result.
+/// Runs a confirmed operation, and shows its result. If a limit has allowed only a part of it, that is a refusal.
 pub async fn execute(
-    order: Order,
+    intent: &Intent,
+    plan: &Plan,
     evaluation: &Evaluation,
     controller: ApiController,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let state = Operator::new(controller, session, console)?.scale(order, evaluation).await?;
+    let order = Order::requested(intent.as_planned(plan));
+    let mut state = Operator::new(controller, session, console)?.scale(order, evaluation).await?;
+    if let (Some(Outcome::Done(done)), Some(limit)) = (&state.outcome, &plan.limit) {
+        state.outcome = Some(Outcome::Refused(format!("{done}; {limit}")));
+    }
     console.show(|| json::operation(&state), || session.command_flags.complete(&result(&state, console.style)))?;
     Ok(exit_code(&state))
 }

@@ -69,6 +69,20 @@ fn scale_adds_and_removes_clones_until_there_are_as_many_droplets() {
 }
 
 #[test]
+fn scale_exits_with_3_if_it_stops_short_in_either_direction() {
+    let mut small = scenario(1, 0.25);
+    small.account.droplet_limit = 3;
+    let cloud = Api::of(&small);
+    let (code, document, _) = quick(&cloud, &["scale", "4", "--yes"]);
+    assert_eq!((code, &document["success"], cloud.droplets().len()), (3, &json!(false), 3), "{document}");
+    assert!(document.to_string().contains("web002 is serving; the account's limit of 3 droplets"), "{document}");
+    cloud.tag("web001", "dropscale:protect");
+    let (code, document, _) = quick(&cloud, &["scale", "1", "--yes"]);
+    assert_eq!((code, cloud.droplets().len()), (3, 2), "{document}");
+    assert!(document.to_string().contains("web002 was removed; no clone can be removed"), "{document}");
+}
+
+#[test]
 fn a_droplet_that_does_not_serve_is_removed_before_a_healthy_one() {
     let detach: fn(&mut World, u64) = World::detach_by_hand;
     let power_off: fn(&mut World, u64) = |world, id| assert!(world.power_off(id));
