@@ -47,6 +47,11 @@ impl Default for LogSource {
 }
 
 impl ClusterSpec {
+    /// Returns true if `clone.check` is the health check.
+    pub(crate) fn has_own_checks(&self) -> bool {
+        !self.has_load_balancer() && !self.clone.check.is_empty()
+    }
+
     /// Describes a group that is only watched. It names no resource, so no operation can be planned with it.
     pub(crate) fn watched(name: &str, timing: Timing) -> Self {
         Self {

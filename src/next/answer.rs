@@ -45,6 +45,8 @@ pub(crate) enum Delay {
     Creation(Vec<DropletId>),
     /// One answer of the drain command for each of these workers.
     DrainCommand(Vec<DropletId>),
+    /// A result of `clone.check` for each of these workers.
+    HealthChecks(Vec<DropletId>),
     /// The last jobs of these workers.
     Jobs(Vec<DropletId>),
     Release(Waiting),
@@ -87,6 +89,7 @@ impl Next {
             Self::Wait(Delay::Lock(refusal)) => format!("Waiting: {refusal}"),
             Self::Wait(Delay::Creation(ids)) => format!("Waiting for DigitalOcean to create {}", names(ids)),
             Self::Wait(Delay::DrainCommand(ids)) => format!("Waiting for `clone.drain` on {}", names(ids)),
+            Self::Wait(Delay::HealthChecks(ids)) => format!("Waiting for `clone.check` on {}", names(ids)),
             Self::Wait(Delay::Jobs(ids)) => format!("Waiting for the jobs on {}", names(ids)),
             Self::Wait(Delay::Release(waiting)) => NextStep::Wait(waiting.clone()).describe(observation, spec),
             Self::Blocked(Obstacle::Release(blockage)) => format!("The release is blocked: {blockage}"),

@@ -14,7 +14,10 @@ pub(super) fn next(decision: &Arc<Decision>, situation: Situation<'_>, attempts:
     if situation.policy.mode == ScalingMode::Advise {
         return Next::Done;
     }
-    let due = due_order(decision, situation).map(|order| situation.attempt(order));
+    let due = due_order(decision, situation).map(|order| {
+        let is_removal = order.kind().direction == ScalingAction::Down;
+        situation.wait_for_checks().filter(|_| is_removal).unwrap_or_else(|| situation.attempt(order))
+    });
     due.or_else(|| ask_workers(situation, attempts)).unwrap_or(Next::Done)
 }
 

@@ -17,7 +17,7 @@ pub(crate) use finish::clones_to_drain;
 use jiff::Timestamp;
 pub use request::allows_next;
 
-use crate::cluster::{ClusterSpec, DropletId, Observation};
+use crate::cluster::{ClusterSpec, DropletId, Health, Observation, Problem};
 use crate::policy::{Decision, Policy, Refusal, ScalingMode};
 use crate::release::Deployment;
 use crate::scaling::{OperationState, Order, Outcome, Plan, PlanOptions, RollingTask};
@@ -116,6 +116,16 @@ impl Situation<'_> {
             Ok(_) => Next::Do(order.into()),
             Err(refusal) => Next::Blocked(Obstacle::Refused(Some(order), refusal)),
         }
+    }
+
+    /// Waits while a worker has no result of its check. Nothing is removed or judged until then.
+    fn wait_for_checks(self) -> Option<Next> {
+        let Observation { members, problems, .. } = self.observation;
+        let cannot_run = problems.iter().any(|problem| matches!(problem, Problem::CheckCannotRun { .. }));
+        let unchecked = members.iter().filter(|member| member.is_in_rotation() && member.health == Health::Unknown);
+        let unchecked: Vec<DropletId> = unchecked.map(|member| member.droplet.id).collect();
+        let will_arrive = self.spec.has_own_checks() && !cannot_run && !unchecked.is_empty();
+        will_arrive.then_some(Next::Wait(Delay::HealthChecks(unchecked)))
     }
 
     fn wait_for_lock(self) -> Option<Next> {

@@ -17,16 +17,19 @@ pub(super) fn start(deployment: &Deployment, situation: Situation<'_>) -> Next {
     }
 }
 
-pub(super) fn next(wanted: Option<&Deployment>, Situation { observation, spec, policy }: Situation<'_>) -> Next {
+pub(super) fn next(wanted: Option<&Deployment>, situation: Situation<'_>) -> Next {
+    let Situation { observation, spec, policy } = situation;
     let running = || Rollout::running(observation, spec, policy);
     if wanted.is_some_and(|wanted| running().is_some_and(|running| !wanted.is_part_of(&running))) {
         return Next::Done;
     }
     match next_step(observation, spec, policy, None) {
-        NextStep::Do(step) => Next::Do(NextOperation {
-            order: order_for(&step, observation),
-            announcement: is_announced(&step).then(|| NextStep::Do(step.clone()).describe(observation, spec)),
-            step: Some(step),
+        NextStep::Do(step) => situation.wait_for_checks().unwrap_or_else(|| {
+            Next::Do(NextOperation {
+                order: order_for(&step, observation),
+                announcement: is_announced(&step).then(|| NextStep::Do(step.clone()).describe(observation, spec)),
+                step: Some(step),
+            })
         }),
         NextStep::Wait(waiting) => Next::Wait(Delay::Release(waiting)),
         NextStep::Blocked(blockage) => Next::Blocked(Obstacle::Release(blockage)),

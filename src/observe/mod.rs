@@ -45,6 +45,7 @@ use creation::CreationTime;
 use health::Checked;
 use jiff::Timestamp;
 use memory::MemoryTotals;
+use own_check::OwnChecks;
 pub(crate) use own_check::call_for;
 pub use past::{Capacity, PastTraffic, read_past_traffic};
 use resolve::NameCache;
@@ -95,6 +96,7 @@ pub struct Observer<C> {
     requests: Arc<Series>,
     memory: MemoryTotals,
     health: BTreeMap<DropletId, Checked>,
+    own_checks: OwnChecks,
     /// Whether the last health checks named none of the droplets.
     is_health_unknown: bool,
     trial: TrialReader,
@@ -120,6 +122,7 @@ impl<C: Cloud> Observer<C> {
             other_droplets: None,
             creation_time: CreationTime::default(),
             health: BTreeMap::new(),
+            own_checks: OwnChecks::default(),
             is_health_unknown: false,
             own: Vec::new(),
             trial: TrialReader::default(),
@@ -145,6 +148,7 @@ impl<C: Cloud> Observer<C> {
             other_droplets: None,
             creation_time: self.creation_time,
             health: self.health.clone(),
+            own_checks: OwnChecks::default(),
             is_health_unknown: false,
             own: Vec::new(),
             trial: self.trial.clone(),

@@ -1,20 +1,31 @@
 //! Runs `clone.check`. In a cluster without a load balancer, it is the health check.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
+use std::panic::resume_unwind;
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::stream::{self, StreamExt};
+use jiff::Timestamp;
+use tokio::sync::Semaphore;
+use tokio::task::{JoinError, JoinSet};
+use tokio::time::timeout;
 
 use super::Observer;
 use super::health::Checked;
 use crate::cloud::Cloud;
-use crate::cluster::{Droplet, Health, Member, Observation, Problem, elapsed};
+use crate::cluster::{Droplet, DropletId, Health, Member, Observation, Problem, elapsed};
 use crate::hook::{HookCall, HookError};
 
 /// How long one run may take.
 const LONGEST_RUN: Duration = Duration::from_secs(30);
 
 const PARALLEL_CHECKS: usize = 32;
+
+/// How long a refresh waits for checks that may run beside it. Quick ones then count at once.
+const GRACE: Duration = Duration::from_secs(1);
+
+/// The health of a droplet is unknown if its last check ended this long ago.
+const MAX_AGE: Duration = Duration::from_secs(300);
 
 /// Returns the call of one of the user's programs for a droplet.
 pub fn call_for(droplet: &Droplet, words: &[String]) -> HookCall {
@@ -33,45 +44,118 @@ pub fn call_for(droplet: &Droplet, words: &[String]) -> HookCall {
     HookCall { words: words.to_vec(), variables, limit: LONGEST_RUN, has_output: false }
 }
 
-impl<C: Cloud> Observer<C> {
-    /// Checks the droplets that have no recent result. Does nothing if the load balancer checks them.
-    pub(super) async fn run_own_checks(&mut self, observation: &mut Observation) {
-        if self.spec.has_load_balancer() || self.spec.clone.check.is_empty() {
+/// The end of the check of one droplet.
+struct CheckResult {
+    droplet: DropletId,
+    at: Timestamp,
+    error: Option<HookError>,
+}
+
+/// The checks that have started. Dropping this kills them.
+pub(super) struct OwnChecks {
+    /// Whether slow checks continue after a refresh, for a later one.
+    are_beside_refresh: bool,
+    tasks: JoinSet<CheckResult>,
+    running: BTreeSet<DropletId>,
+    places: Arc<Semaphore>,
+}
+
+impl Default for OwnChecks {
+    fn default() -> Self {
+        let places = Arc::new(Semaphore::new(PARALLEL_CHECKS));
+        Self { are_beside_refresh: false, tasks: JoinSet::new(), running: BTreeSet::new(), places }
+    }
+}
+
+impl OwnChecks {
+    /// Starts the check of a droplet, unless it is still running.
+    fn start(&mut self, cloud: &impl Cloud, droplet: DropletId, call: HookCall) {
+        if !self.running.insert(droplet) {
             return;
         }
-        let (now, hooks) = (observation.at, &self.cloud.hooks());
-        let mut previous = std::mem::take(&mut self.health);
-        let mut due = Vec::new();
-        let is_checked = |member: &&Member| member.is_in_rotation() || observation.may_be_frozen(member, &self.spec);
-        for member in observation.members.iter().filter(is_checked) {
-            let (id, last) = (member.droplet.id, previous.remove(&member.droplet.id));
-            match last.filter(|last| elapsed(last.at, now) < self.spec.timing.poll / 2) {
-                Some(recent) => drop(self.health.insert(id, recent)),
-                None => due.push((id, last, call_for(&member.droplet, &self.spec.clone.check))),
-            }
-        }
-        let checks = stream::iter(due).map(|(id, last, call)| async move {
+        let (hooks, clock, places) = (cloud.hooks(), cloud.clock().clone(), Arc::clone(&self.places));
+        self.tasks.spawn(async move {
+            let _place = places.acquire().await;
             // As with a load balancer, one failure does not make a droplet unhealthy.
             let result = match hooks.run(call.clone()).await {
                 Err(HookError::Failed { .. }) => hooks.run(call).await,
                 result => result,
             };
-            (id, (last, result))
+            CheckResult { droplet, at: clock.now(), error: result.err() }
         });
-        let results: BTreeMap<_, _> = checks.buffer_unordered(PARALLEL_CHECKS).collect().await;
+    }
+
+    /// Returns the results that have arrived.
+    fn take_results(&mut self) -> Vec<CheckResult> {
+        let ended: Vec<_> = std::iter::from_fn(|| self.tasks.try_join_next()).collect();
+        ended.into_iter().filter_map(|result| self.accept(result)).collect()
+    }
+
+    /// Waits for the results of all checks, or only of the quick ones if the others may continue.
+    async fn wait_for_results(&mut self) -> Vec<CheckResult> {
+        let patience = if self.are_beside_refresh { GRACE } else { Duration::MAX };
+        let mut ended = Vec::new();
+        let all = async {
+            while let Some(result) = self.tasks.join_next().await {
+                ended.push(result);
+            }
+        };
+        let _ = timeout(patience, all).await;
+        ended.into_iter().filter_map(|result| self.accept(result)).collect()
+    }
+
+    fn accept(&mut self, ended: Result<CheckResult, JoinError>) -> Option<CheckResult> {
+        let result = ended.map_err(|error| error.try_into_panic().map(|panic| resume_unwind(panic))).ok()?;
+        self.running.remove(&result.droplet);
+        Some(result)
+    }
+}
+
+impl<C: Cloud> Observer<C> {
+    /// Lets refreshes go on without slow checks. Forks still wait for all of theirs, so an operation acts on current results.
+    pub(crate) fn with_checks_beside_refresh(mut self) -> Self {
+        self.own_checks.are_beside_refresh = true;
+        self
+    }
+
+    /// Checks the droplets that have no recent result. Does nothing if the load balancer checks them.
+    pub(super) async fn run_own_checks(&mut self, observation: &mut Observation) {
+        if !self.spec.has_own_checks() {
+            return;
+        }
+        let is_checked = |member: &&Member| member.is_in_rotation() || observation.may_be_frozen(member, &self.spec);
+        let checked: Vec<&Droplet> = observation.members.iter().filter(is_checked).map(|it| &it.droplet).collect();
+        let earlier = self.own_checks.take_results();
+        self.record_checks(earlier);
+        for droplet in &checked {
+            let last = self.health.get(&droplet.id);
+            if last.is_none_or(|last| elapsed(last.at, observation.at) >= self.spec.timing.poll / 2) {
+                self.own_checks.start(&*self.cloud, droplet.id, call_for(droplet, &self.spec.clone.check));
+            }
+        }
+        let results = self.own_checks.wait_for_results().await;
+        let problem = self.record_checks(results);
+        let ids: BTreeSet<DropletId> = checked.iter().map(|droplet| droplet.id).collect();
+        self.health.retain(|id, last| ids.contains(id) && elapsed(last.at, observation.at) <= MAX_AGE);
+        observation.problems.extend(problem);
+        self.fill_in_health(observation);
+    }
+
+    /// Stores results as the health of their droplets. Returns the problem if a check could not be started.
+    fn record_checks(&mut self, results: Vec<CheckResult>) -> Option<Problem> {
         let mut problem = None;
-        for (id, (last, result)) in results {
-            let (health, failing_since) = match result {
-                Ok(_) => (Health::Healthy, None),
-                Err(HookError::CannotRun(error)) => {
+        for CheckResult { droplet, at, error } in results {
+            let last = self.health.remove(&droplet);
+            let (health, failing_since) = match error {
+                None => (Health::Healthy, None),
+                Some(HookError::CannotRun(error)) => {
                     problem.get_or_insert(Problem::CheckCannotRun { error });
                     continue;
                 }
-                Err(_) => (Health::Unhealthy, last.and_then(|last| last.failing_since).or(Some(now))),
+                Some(_) => (Health::Unhealthy, last.and_then(|last| last.failing_since).or(Some(at))),
             };
-            self.health.insert(id, Checked { health, at: now, failing_since });
+            self.health.insert(droplet, Checked { health, at, failing_since });
         }
-        observation.problems.extend(problem);
-        self.fill_in_health(observation);
+        problem
     }
 }

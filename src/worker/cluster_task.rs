@@ -114,7 +114,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         let range = state.history.range;
         let controller = Controller::new(cloud, Arc::clone(&state.spec), Arc::clone(&inbox.policy), &[], range, nonces);
         let controller = controller.with_journal(journal_writer).with_upgrade(shared.refusal.is_none());
-        let controller = Box::new(controller);
+        let controller = Box::new(controller.with_checks_beside_refresh());
         let (sender, progress) = mpsc::unbounded_channel();
         let start = Instant::now() + delay;
         Self {

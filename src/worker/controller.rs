@@ -125,6 +125,11 @@ impl<C: Cloud> Controller<C> {
         Self { observer: self.observer.with_writes_of(cloud), ..self }
     }
 
+    /// Lets evaluations go on without slow health checks.
+    pub(super) fn with_checks_beside_refresh(self) -> Self {
+        Self { observer: self.observer.with_checks_beside_refresh(), ..self }
+    }
+
     /// Starts with the requests that the forecast needs, and gives the current ones to `save` after each evaluation.
     #[must_use]
     pub fn with_requests(self, requests: Series, save: impl Fn(&Series) + Send + Sync + 'static) -> Self {

@@ -253,7 +253,7 @@ impl<'a, C: Cloud, S: Future<Output = ()>> Driver<'a, C, S> {
                     }
                     Delay::Jobs(_) if self.wait_for_drains(timing.poll).await? => return Ok(()),
                     Delay::Jobs(_) => return self.sleep(timing.poll / 3).await,
-                    Delay::Creation(_) | Delay::Release(_) => {}
+                    Delay::Creation(_) | Delay::HealthChecks(_) | Delay::Release(_) => {}
                 }
             }
             Next::Do(_) | Next::Done => {}
@@ -306,7 +306,7 @@ async fn unless_stopped<T>(stop: impl Future<Output = ()>, work: impl Future<Out
 /// Returns false for what others do meanwhile, such as scaling during a release.
 fn is_progress(delay: &Delay, observation: &Observation) -> bool {
     match delay {
-        Delay::Lock(_) | Delay::Release(Waiting::Lock(_)) => false,
+        Delay::Lock(_) | Delay::HealthChecks(_) | Delay::Release(Waiting::Lock(_)) => false,
         Delay::Release(Waiting::Start(_) | Waiting::Removal(_) | Waiting::Verdict) => {
             observation.replacements().next().is_some()
         }

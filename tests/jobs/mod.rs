@@ -8,6 +8,7 @@ mod metrics;
 mod real;
 mod reboot;
 mod release;
+mod service;
 
 use std::future::pending;
 use std::sync::{Arc, MutexGuard};
