@@ -30,7 +30,7 @@ impl Intent {
     pub(crate) fn kind(&self) -> &'static OperationKind {
         match self {
             Self::Change(change) => change.kind(),
-            Self::RemoveIdle => OperationKind::RECOVER,
+            Self::RemoveIdle => OperationKind::REMOVE_IDLE,
             Self::Reboot(_, RebootMethod::Graceful) => OperationKind::REBOOT,
             Self::Reboot(_, RebootMethod::PowerCycle) => OperationKind::POWER_CYCLE,
         }
@@ -97,9 +97,8 @@ impl Order {
     /// The reason for it, human-readable.
     pub(crate) fn reason(&self) -> String {
         match (&self.intent, &self.decision) {
-            (Intent::Change(Change::Recover) | Intent::RemoveIdle, _) => {
-                "an earlier operation is unfinished".to_owned()
-            }
+            (Intent::Change(Change::Recover), _) => "an earlier operation is unfinished".to_owned(),
+            (Intent::RemoveIdle, _) => "no jobs are left".to_owned(),
             // The decision only says that scaling can wait.
             (Intent::Change(Change::Replace), _) => "a new version is being released".to_owned(),
             (_, Some(decision)) => decision.why(),

@@ -169,7 +169,7 @@ fn ending<'a>(cluster: &'a ClusterState, wanted: &OperationKind, before: Option<
     let is_ending = |event: &&Event| match &event.kind {
         EventKind::OperationEnded { kind, .. }
         | EventKind::OperationRefused { kind, .. }
-        | EventKind::OperationDropped(kind) => *kind == wanted,
+        | EventKind::OperationDropped(kind) => *kind == wanted && !kind.is_recovery(),
         EventKind::OperationCrashed(_) => true,
         _ => false,
     };

@@ -149,10 +149,11 @@ impl EventKind {
             Self::Finding { level, .. } => *level,
             // Another controller was faster.
             Self::OperationEnded { kind, outcome: Outcome::Refused(_), .. } | Self::OperationRefused { kind, .. }
-                if [OperationKind::RECOVER, OperationKind::REPLACE].contains(kind) =>
+                if kind.is_recovery() || *kind == OperationKind::REPLACE =>
             {
                 Level::Info
             }
+            Self::OperationEnded { kind, outcome: Outcome::Done(_), .. } if kind.only_starts_draining() => Level::Info,
             Self::OperationEnded { outcome: Outcome::Done(_), .. }
             | Self::Reconnected { .. }
             | Self::FindingResolved { .. } => Level::Done,
@@ -231,10 +232,13 @@ impl EventKind {
             Self::AutoscalingRefused(refusal) => format!("Autoscaling stays off: {refusal}"),
             Self::Recommendation { decision, is_autoscaling: true } => decision.to_string(),
             Self::Recommendation { decision, .. } => format!("Autoscaling is off here. Recommended: {decision}"),
-            Self::OperationStarted { kind, reason, .. } => format!("{} started: {reason}", kind.name),
+            Self::OperationStarted { kind, reason, .. } => {
+                format!("{} {}: {reason}", kind.name, if kind.removes_idle() { "continues" } else { "started" })
+            }
             Self::OperationEnded { kind, outcome: Outcome::Done(text), .. } if kind.is_of_release() => text.clone(),
             Self::OperationEnded { kind, outcome, .. } => {
                 let result = match outcome {
+                    Outcome::Done(_) if kind.only_starts_draining() => "is waiting",
                     Outcome::Done(_) => "finished",
                     Outcome::Refused(_) => "refused",
                     Outcome::Failed(_) => "failed",

@@ -73,11 +73,18 @@ fn down_waits_for_the_jobs_and_no_program_gets_the_token() {
     let (code, failed) = run("down --yes");
     assert!(code == 1 && failed.to_string().contains("because `clone.drain` fails"), "{failed}");
     assert_eq!(api.droplets(), ["base", "web001"]);
+    let history = || {
+        let text = program(home.path(), &api, &["history", "-o", "text"]).output().unwrap().stdout;
+        let text = String::from_utf8(text).unwrap();
+        ["  down ", "left to drain"].map(|word| text.matches(word).count())
+    };
+    assert_eq!(history(), [2, 1]);
     fs::write(home.path().join("allowed"), "").unwrap();
     for expected in [2, 1] {
         run("doctor --fix --yes");
         assert_eq!(api.droplets().len(), expected);
     }
+    assert_eq!(history(), [2, 0]);
     let variables = fs::read_to_string(home.path().join("env")).unwrap();
     assert!(variables.contains("DROPSCALE_DROPLET=web002") && !variables.contains("dop_v1"), "{variables}");
     let (code, refused) = run("detach base --yes");
@@ -176,6 +183,7 @@ fn status_names_what_is_missing_and_history_lists_a_quick_removal_once() {
     let history = program(home.path(), &api, &["history", "-o", "text"]).output().unwrap().stdout;
     let history = String::from_utf8(history).unwrap();
     assert_eq!(history.matches("  down ").count(), 1, "{history}");
+    assert!(history.contains("done after") && !history.contains("recover"), "{history}");
 }
 
 #[test]

@@ -105,3 +105,21 @@ async fn a_removal_does_not_rely_on_an_earlier_result_of_a_slow_check() {
     until(&mut service, has_logged("Scale-down refused: the minimum of 2")).await;
     assert_eq!(bench.finishing(), [""; 0]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_removal_of_a_worker_is_one_operation() {
+    let bench = workers(1, BACKLOG);
+    bench.set_backlog("0");
+    bench.queue().job_time = MINUTE * 5;
+    let cluster = until(&mut serve(&bench, Duration::ZERO), has_logged("Scale-down finished")).await;
+    let story: Vec<String> = log(&cluster).into_iter().filter(|line| line.starts_with("Scale-down")).collect();
+    assert!(story[0].starts_with("Scale-down started: "), "{story:?}");
+    let rest = [
+        "Scale-down is waiting: web001 will be removed after its last job",
+        "Scale-down continues: no jobs are left",
+        "Scale-down finished: web001 was removed",
+    ];
+    assert_eq!(story[1..], rest);
+    assert!(!log(&cluster).concat().contains("Recovery"), "{:#?}", log(&cluster));
+    assert_eq!(cluster.operation_counts, [(("down", true), 1)].into());
+}

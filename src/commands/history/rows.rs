@@ -4,40 +4,99 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
+use serde_json::json;
 
 use super::HistoryEntry;
 use crate::cloud::{ActionStatus, DropletAction};
-use crate::cluster::{ScalingRecord, elapsed, format_duration};
+use crate::cluster::{DropletId, ScalingRecord, elapsed, format_duration};
 use crate::commands::text::{Cell, plain};
 use crate::journal::{Record, RecordKind};
 use crate::program::console::{Ink, Style, safe};
 use crate::release::PastRelease;
-use crate::scaling::OperationKind;
+use crate::scaling::{OperationKind, Phase};
+
+/// The records of one operation.
+struct RecordedOperation<'a> {
+    first: &'a Record,
+    last: &'a Record,
+    /// The last phase of each droplet.
+    phases: BTreeMap<u64, &'a str>,
+    /// The end of its last part.
+    ended_at: Timestamp,
+    /// How many workers it has left to finish their jobs, as far as the journal knows.
+    draining: usize,
+}
+
+impl RecordedOperation<'_> {
+    /// Returns the droplets that a successful scale-down has left to finish their jobs, and those that it has deleted.
+    fn removals(&self) -> (Vec<u64>, Vec<u64>) {
+        let kind = self.last.kind.as_deref().and_then(OperationKind::find);
+        let is_removal = kind == Some(OperationKind::DOWN) && self.last.outcome.as_deref() == Some("done");
+        self.phases.keys().filter(|_| is_removal).partition(|id| json!(Phase::Mark) == self.phases[id])
+    }
+}
+
+/// Returns the operations of the journal, oldest first.
+fn operations(entries: &[HistoryEntry]) -> Vec<RecordedOperation<'_>> {
+    let mut operations = BTreeMap::new();
+    for entry in entries {
+        let HistoryEntry::Step(record) = entry else { continue };
+        let Some(id) = &record.operation else { continue };
+        let new = RecordedOperation {
+            first: record,
+            last: record,
+            phases: BTreeMap::new(),
+            ended_at: record.at,
+            draining: 0,
+        };
+        let operation = operations.entry(id).or_insert(new);
+        (operation.last, operation.ended_at) = (record, record.at);
+        operation.phases.extend(record.droplet.zip(record.phase.as_deref()));
+    }
+    let mut operations: Vec<RecordedOperation> = operations.into_values().collect();
+    operations.sort_by_key(|operation| operation.first.at);
+    operations
+}
+
+/// Joins the deletion of workers after their last jobs to the scale-down that started it.
+fn join_removals(operations: Vec<RecordedOperation<'_>>) -> Vec<RecordedOperation<'_>> {
+    let (mut joined, mut started_by) = (Vec::<RecordedOperation>::new(), BTreeMap::<u64, usize>::new());
+    for operation in operations {
+        let (draining, deleted) = operation.removals();
+        let starts: Vec<usize> = deleted.iter().filter_map(|id| started_by.remove(id)).collect();
+        for start in &starts {
+            joined[*start].draining -= 1;
+            joined[*start].ended_at = operation.ended_at;
+        }
+        if starts.is_empty() || starts.len() < operation.phases.len() {
+            for id in &draining {
+                started_by.entry(*id).or_insert(joined.len());
+            }
+            joined.push(RecordedOperation { draining: draining.len(), ..operation });
+        }
+    }
+    joined
+}
 
 /// One row per operation, and per action that does not belong to one.
 pub fn summary(entries: &[HistoryEntry], style: Style) -> Vec<Vec<Cell>> {
-    let mut operations: BTreeMap<&str, (&Record, &Record)> = BTreeMap::new();
-    for entry in entries {
-        if let HistoryEntry::Step(record) = entry
-            && let Some(operation) = &record.operation
-        {
-            operations.entry(operation).or_insert((record, record)).1 = record;
-        }
-    }
+    let operations = join_removals(operations(entries));
     let is_part = |action: &DropletAction| {
-        let is_part = |(first, last): &(&Record, &Record)| {
-            last.droplet == action.droplet.map(|droplet| droplet.0) && (first.at..=last.at).contains(&action.started_at)
+        let is_part = |operation: &RecordedOperation| {
+            let is_about = |droplet: DropletId| operation.phases.contains_key(&droplet.0);
+            action.droplet.is_some_and(is_about)
+                && (operation.first.at..=operation.ended_at).contains(&action.started_at)
         };
-        operations.values().any(is_part)
+        operations.iter().any(is_part)
     };
     // A release has one row for all of its steps that went well.
     let recorded_since = entries.iter().find(|entry| matches!(entry, HistoryEntry::Release(_))).map(HistoryEntry::at);
-    let is_shown = |(_, last): &&(&Record, &Record)| {
+    let is_shown = |RecordedOperation { last, .. }: &&RecordedOperation| {
         let is_step = last.kind.as_deref().and_then(OperationKind::find).is_some_and(OperationKind::is_of_release);
         !is_step || last.outcome.as_deref() != Some("done") || recorded_since.is_none_or(|since| last.at < since)
     };
     let mut rows: Vec<(Timestamp, Vec<Cell>)> =
-        operations.values().filter(is_shown).map(|(first, last)| (first.at, operation(first, last, style))).collect();
+        operations.iter().filter(is_shown).map(|it| (it.first.at, operation_row(it, style))).collect();
     for entry in entries {
         match entry {
             HistoryEntry::Action(action, name) if !is_part(action) => {
@@ -68,13 +127,15 @@ fn time(at: Timestamp) -> Cell {
     plain(at.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
 }
 
-/// The row of an operation.
-fn operation(first: &Record, last: &Record, style: Style) -> Vec<Cell> {
-    let mut row = step(last, style);
-    row[0] = time(first.at);
+fn operation_row(operation: &RecordedOperation, style: Style) -> Vec<Cell> {
+    let RecordedOperation { first, last, ended_at, draining, .. } = *operation;
+    let seconds = last.seconds.map(|seconds| seconds + elapsed(last.at, ended_at).as_secs_f64());
+    let mut row = step(&Record { at: first.at, seconds, ..last.clone() }, style);
     if last.event != RecordKind::Ended {
         let phase = last.phase.as_deref().unwrap_or("unknown phase");
         row[3] = (safe(&format!("unfinished: {phase}"), style), Some(Ink::Warning));
+    } else if draining > 0 {
+        row[3] = plain("left to drain");
     }
     row
 }

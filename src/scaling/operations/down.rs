@@ -44,6 +44,28 @@ impl OperationKind {
             Some(Change::Down(droplet.map_or(Selection::Count(1), |droplet| Selection::Droplets(vec![droplet]))))
         },
     };
+
+    /// The first part of scaling down for workers. It leaves them to finish their jobs.
+    pub(crate) const START_DRAINING: &'static Self = &Self { phases: &[Phase::Lock, Phase::Mark], ..*Self::DOWN };
+
+    /// The second part, after their last jobs.
+    pub(crate) const REMOVE_IDLE: &'static Self = &Self {
+        activity: "Removing idle workers",
+        // The first part has changed the number of droplets that serve.
+        direction: ScalingAction::NoChange,
+        phases: &[],
+        ..*Self::DOWN
+    };
+
+    /// Returns true for [`Self::START_DRAINING`]. Both parts are equal to [`Self::DOWN`], since they are one operation for people.
+    pub(crate) fn only_starts_draining(&self) -> bool {
+        self.phases.last() == Some(&Phase::Mark)
+    }
+
+    /// Returns true for [`Self::REMOVE_IDLE`].
+    pub(crate) fn removes_idle(&self) -> bool {
+        self == Self::DOWN && self.is_recovery()
+    }
 }
 
 /// The operation ended before it worked on the clone.

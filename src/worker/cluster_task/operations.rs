@@ -122,18 +122,29 @@ impl<C: Cloud> ClusterTask<'_, C> {
         self.needs_publish = true;
     }
 
+    /// Counts and logs an operation that has ended. The two parts of a worker's removal are one.
+    fn record_end(&mut self, operation: &OperationState) {
+        let Some(outcome) = operation.outcome.clone() else { return };
+        let is_counted = match outcome {
+            Outcome::Done(_) => !operation.kind.removes_idle(),
+            Outcome::Refused(_) => false,
+            Outcome::Failed(_) => true,
+        };
+        if is_counted {
+            *self.state.operation_counts.entry((operation.kind.key, outcome.is_done())).or_default() += 1;
+        }
+        let is_waiting = outcome.is_done() && operation.left_finishing().next().is_some();
+        let kind = if is_waiting { OperationKind::START_DRAINING } else { operation.kind };
+        self.log(EventKind::OperationEnded { kind, droplet: operation.droplet(), outcome });
+    }
+
     pub(super) fn handle_operation_end(&mut self, result: Result<OperationState, JoinError>) {
         self.operation = None;
         let mut queued = self.take_queued();
         let mut was_refused = false;
         match result {
             Ok(operation) => {
-                if let Some(outcome) = operation.outcome.clone() {
-                    if !matches!(outcome, Outcome::Refused(_)) {
-                        *self.state.operation_counts.entry((operation.kind.key, outcome.is_done())).or_default() += 1;
-                    }
-                    self.log(EventKind::OperationEnded { kind: operation.kind, droplet: operation.droplet(), outcome });
-                }
+                self.record_end(&operation);
                 let next = queued.take_if(|next| next.kind().is_of_release() || allows_next(&operation));
                 was_refused = matches!(operation.outcome, Some(Outcome::Refused(_)));
                 self.handle_progress(operation);
