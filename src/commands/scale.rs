@@ -190,7 +190,9 @@ pub fn ask(
     session: &Session,
     console: Console,
 ) -> Result<Option<Plan>, Failure> {
-    let plan = intent.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED)?;
+    let plan = intent
+        .plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED)
+        .map_err(|refusal| Failure { message: Some(refusal.explain(&evaluation.observation)), ..refusal.into() })?;
     let question = intent.kind().questions[usize::from(plan.droplet_count() > 1)];
     let is_confirmed = Preview::new(&plan, console.style).confirm(yes, question, Stream::Out, session, console)?;
     Ok(is_confirmed.then_some(plan))
@@ -208,7 +210,7 @@ pub async fn execute(
     let order = Order::requested(intent.as_planned(plan));
     let mut state = Operator::new(controller, session, console)?.scale(order, evaluation).await?;
     if let (Some(Outcome::Done(done)), Some(limit)) = (&state.outcome, &plan.limit) {
-        state.outcome = Some(Outcome::Refused(format!("{done}; {limit}")));
+        state.outcome = Some(Outcome::Refused(format!("{done}; {}", limit.explain(&evaluation.observation))));
     }
     console.show(|| json::operation(&state), || session.command_flags.complete(&result(&state, console.style)))?;
     Ok(exit_code(&state))

@@ -10,6 +10,7 @@ use crate::cloud::ApiRequest;
 use crate::cluster::{Cost, Health, Member, Metric, Observation, Price, Scope, elapsed, format_duration, plural};
 use crate::config::{Config, Origin, Setting};
 use crate::findings::{Level, group_findings};
+use crate::next::outlook;
 use crate::policy::{Decision, Policy, Rule, ScalingAction, Vote};
 use crate::program::console::{Ink, Style, safe};
 use crate::program::json::StatusValues;
@@ -180,6 +181,10 @@ pub fn status(
     text += &members(observation, &decision.rules, style).render(style);
     text.push('\n');
     text += &self::decision(decision, style);
+    let situation = evaluation.situation(spec);
+    if let Some(remark) = outlook(decision, situation).remark(situation) {
+        let _ = writeln!(text, "{}", safe(&command_flags.complete(&remark), style));
+    }
     if let Some(forecast) = decision.forecast {
         let _ = writeln!(text, "Forecast: {forecast}");
     }

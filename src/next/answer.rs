@@ -41,6 +41,8 @@ impl From<Order> for NextOperation {
 pub(crate) enum Delay {
     /// The end of another operation.
     Lock(Refusal),
+    /// The end of what holds autoscaling back for now, such as the cooldown.
+    Autoscaling(Refusal),
     /// DigitalOcean is creating these clones.
     Creation(Vec<DropletId>),
     /// One answer of the drain command for each of these workers.
@@ -80,13 +82,35 @@ impl fmt::Display for Obstacle {
 }
 
 impl Next {
+    /// Names its kind in documents.
+    pub fn key(&self) -> &'static str {
+        match self {
+            Self::Do(_) => "do",
+            Self::Wait(_) => "wait",
+            Self::Blocked(_) => "blocked",
+            Self::Done => "done",
+        }
+    }
+
+    /// Describes an answer for autoscaling, unless its decision, the findings or the progress of a release say the same.
+    pub fn remark(&self, situation: Situation<'_>) -> Option<String> {
+        match self {
+            Self::Do(next) => next.order.kind().is_recovery().then(|| format!("Next: {}", self.describe(situation))),
+            Self::Wait(Delay::HealthChecks(_)) | Self::Blocked(Obstacle::Refused(Some(_), _)) => {
+                Some(self.describe(situation))
+            }
+            Self::Blocked(Obstacle::Refused(None, refusal)) => refusal.describe_leavers(situation.observation),
+            Self::Wait(_) | Self::Blocked(_) | Self::Done => None,
+        }
+    }
+
     /// Describes it in a sentence without a full stop.
     pub fn describe(&self, Situation { observation, spec, .. }: Situation<'_>) -> String {
         let names = |ids: &[DropletId]| droplet_names(ids, observation);
         match self {
             Self::Do(NextOperation { step: Some(step), .. }) => NextStep::Do(step.clone()).describe(observation, spec),
             Self::Do(NextOperation { order, .. }) => order.kind().activity.to_owned(),
-            Self::Wait(Delay::Lock(refusal)) => format!("Waiting: {refusal}"),
+            Self::Wait(Delay::Lock(refusal) | Delay::Autoscaling(refusal)) => format!("Waiting: {refusal}"),
             Self::Wait(Delay::Creation(ids)) => format!("Waiting for DigitalOcean to create {}", names(ids)),
             Self::Wait(Delay::DrainCommand(ids)) => format!("Waiting for `clone.drain` on {}", names(ids)),
             Self::Wait(Delay::HealthChecks(ids)) => format!("Waiting for `clone.check` on {}", names(ids)),
@@ -94,8 +118,9 @@ impl Next {
             Self::Wait(Delay::Release(waiting)) => NextStep::Wait(waiting.clone()).describe(observation, spec),
             Self::Blocked(Obstacle::Release(blockage)) => format!("The release is blocked: {blockage}"),
             Self::Blocked(Obstacle::Refused(Some(order), refusal)) => {
-                format!("{} is refused: {refusal}", order.kind().name)
+                format!("{} is refused: {}", order.kind().name, refusal.explain(observation))
             }
+            Self::Blocked(Obstacle::Refused(None, refusal)) => format!("Blocked: {}", refusal.explain(observation)),
             Self::Blocked(obstacle) => format!("Blocked: {obstacle}"),
             Self::Done => "Nothing to do".to_owned(),
         }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use super::finish::{ask_workers, clones_to_drain, recovery};
-use super::{Attempts, Next, NextOperation, Situation, release};
+use super::finish::{self, ask_workers, clones_to_drain, recovery};
+use super::{Attempts, Delay, Next, NextOperation, Obstacle, Situation, release};
 use crate::cloud::ApiRequest;
-use crate::cluster::{Member, Observation, OperationTag, short_list};
+use crate::cluster::{DropletId, Member, Observation, OperationTag, short_list};
 use crate::policy::{Decision, Refusal, ScalingAction, ScalingMode};
 use crate::release::{Rollout, StepAction};
 use crate::scaling::{Change, Order, Plan, Selection};
@@ -18,7 +18,44 @@ pub(super) fn next(decision: &Arc<Decision>, situation: Situation<'_>, attempts:
         let is_removal = order.kind().direction == ScalingAction::Down;
         situation.wait_for_checks().filter(|_| is_removal).unwrap_or_else(|| situation.attempt(order))
     });
-    due.or_else(|| ask_workers(situation, attempts)).unwrap_or(Next::Done)
+    let answer = due.or_else(|| ask_workers(situation, attempts)).or_else(|| held_back(decision));
+    answer.unwrap_or_else(|| under_way(situation))
+}
+
+/// Returns what comes next for autoscaling, to show it. The drain commands run beside it.
+pub(crate) fn outlook(decision: &Arc<Decision>, situation: Situation<'_>) -> Next {
+    next(decision, situation, &Attempts::WHILE_DRAINING)
+}
+
+/// Says why the change that the metrics ask for is not made. There is none to make at the minimum, for example.
+fn held_back(decision: &Decision) -> Option<Next> {
+    let refusals = &decision.blocked_by;
+    let needs_person = |refusal: &&Refusal| {
+        refusal.needs_attention()
+            || matches!(refusal, Refusal::MassFailure(_) | Refusal::DrainStuck { .. } | Refusal::NoDrainCommand)
+    };
+    match refusals.iter().find(needs_person) {
+        Some(refusal) => Some(Next::Blocked(refusal.clone().into())),
+        None if refusals.iter().all(Refusal::is_temporary) => {
+            refusals.first().map(|refusal| Next::Wait(Delay::Autoscaling(refusal.clone())))
+        }
+        None => None,
+    }
+}
+
+/// Says what the release, or an earlier operation, is waiting for.
+fn under_way(situation: Situation<'_>) -> Next {
+    let Situation { observation, spec, .. } = situation;
+    let droplets: Vec<DropletId> = observation.members.iter().map(|member| member.droplet.id).collect();
+    let answers = [release::next(None, situation), finish::next(&droplets, situation)];
+    match answers.into_iter().find(|answer| *answer != Next::Done) {
+        // It was not due.
+        Some(Next::Do(_) | Next::Blocked(Obstacle::Refused(Some(_), _))) => {
+            let refusal = Refusal::of_pause_or_backoff(observation, spec).next();
+            refusal.map_or(Next::Done, |refusal| Next::Wait(Delay::Autoscaling(refusal)))
+        }
+        answer => answer.unwrap_or(Next::Done),
+    }
 }
 
 /// Returns the change that a decision asks for.
@@ -38,7 +75,7 @@ pub(crate) fn decided_change(decision: &Decision) -> Option<Change> {
 pub(crate) fn due_order(decision: &Arc<Decision>, situation: Situation<'_>) -> Option<Order> {
     let Situation { observation, spec, .. } = situation;
     if let Some(order) = recovery(observation, Some(decision)) {
-        return (observation.pause().is_none() && observation.backoff(&spec.timing).is_none()).then_some(order);
+        return Refusal::of_pause_or_backoff(observation, spec).next().is_none().then_some(order);
     }
     let intent = match decided_change(decision) {
         Some(up @ Change::Up(_)) if can_scale_up(situation) => up.into(),
@@ -67,7 +104,7 @@ fn can_scale_up(situation: Situation<'_>) -> bool {
 /// Plans what one round would do if every finishing clone turned out to be idle.
 pub(crate) fn plan_dry_run(decision: &Arc<Decision>, situation: Situation<'_>) -> Option<Result<Plan, Refusal>> {
     let plan = |situation: Situation<'_>| match next(decision, situation, &Attempts::default()) {
-        Next::Do(NextOperation { order, .. }) | Next::Blocked(super::Obstacle::Refused(Some(order), _)) => {
+        Next::Do(NextOperation { order, .. }) | Next::Blocked(Obstacle::Refused(Some(order), _)) => {
             Some(situation.plan(&order))
         }
         Next::Wait(_) | Next::Blocked(_) | Next::Done => None,

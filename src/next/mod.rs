@@ -12,7 +12,7 @@ mod request;
 use std::sync::Arc;
 
 pub(crate) use answer::{Delay, Next, NextOperation, Obstacle};
-pub(crate) use autoscale::{decided_change, due_order, plan_dry_run, release_order};
+pub(crate) use autoscale::{decided_change, due_order, outlook, plan_dry_run, release_order};
 pub(crate) use finish::clones_to_drain;
 use jiff::Timestamp;
 pub use request::allows_next;
@@ -60,6 +60,11 @@ pub(crate) struct Attempts {
     pub has_asked_workers: bool,
 }
 
+impl Attempts {
+    /// For those who do not wait for the drain commands.
+    pub const WHILE_DRAINING: Self = Self { operations: Vec::new(), has_asked_workers: true };
+}
+
 /// Returns what comes next for a goal.
 pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -> Next {
     match goal {
@@ -90,6 +95,15 @@ impl Goal {
             Self::Roll(_) => !operation.was_refused_at_start(),
             Self::Deploy(_) => !is_refused,
             Self::Repair | Self::Discard(..) | Self::Release(_) => false,
+        }
+    }
+
+    /// Returns true if this answer ends it. A round of autoscaling only waits for the drain commands, and leaves the rest to the next one.
+    pub fn is_ended_at(&self, answer: &Next) -> bool {
+        match answer {
+            Next::Done => true,
+            Next::Do(_) | Next::Wait(Delay::DrainCommand(_)) | Next::Blocked(Obstacle::Refused(Some(_), _)) => false,
+            Next::Wait(_) | Next::Blocked(_) => matches!(self, Self::Autoscale(_)),
         }
     }
 

@@ -313,12 +313,7 @@ fn refusals(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> V
         }
     }
     refusals.extend(observation.cooldown(policy.scaling_interval).map(|remaining| Refusal::Cooldown { remaining }));
-    refusals.extend(observation.pause().map(|remaining| Refusal::Paused { remaining }));
-    refusals.extend(observation.backoff(&spec.timing).map(|(backoff, remaining)| Refusal::BackingOff {
-        remaining,
-        failures: backoff.failures,
-        class: backoff.class,
-    }));
+    refusals.extend(Refusal::of_pause_or_backoff(observation, spec));
     refusals
 }
 

@@ -316,6 +316,42 @@ impl Refusal {
         )
     }
 
+    /// Returns true if it ends by itself.
+    pub(crate) fn is_temporary(&self) -> bool {
+        matches!(
+            self,
+            Self::InFlight { .. }
+                | Self::Unfinished { .. }
+                | Self::BeingCreated { .. }
+                | Self::Cooldown { .. }
+                | Self::Paused { .. }
+                | Self::BackingOff { .. }
+        )
+    }
+
+    /// Names the workers that take up room although they are being removed, if it is for lack of room.
+    pub(crate) fn describe_leavers(&self, observation: &Observation) -> Option<String> {
+        let lacks_room = matches!(
+            self,
+            Self::AtMaximum { .. } | Self::SpendingLimit { is_price_known: true, .. } | Self::DropletLimit { .. }
+        );
+        let names: Vec<&str> = observation.finishing().map(|member| member.droplet.name.as_str()).collect();
+        match names[..] {
+            _ if !lacks_room => None,
+            [] => None,
+            [name] => Some(format!("{name} takes up room until it has finished its jobs")),
+            _ => {
+                let names = short_list(&names, |name| (*name).to_owned());
+                Some(format!("{names} take up room until they have finished their jobs"))
+            }
+        }
+    }
+
+    /// Describes it, with the droplets that are its cause.
+    pub(crate) fn explain(&self, observation: &Observation) -> String {
+        self.describe_leavers(observation).map_or_else(|| self.to_string(), |leavers| format!("{self}; {leavers}"))
+    }
+
     /// Returns the refusal that follows from the flags the program was started with.
     #[must_use]
     pub fn from_flags(read_only: bool, dry_run: bool) -> Option<Self> {
@@ -331,6 +367,19 @@ impl Refusal {
         } else {
             Some(Self::DrainStuck { droplets })
         }
+    }
+
+    /// Returns what holds back every automatic operation for a while.
+    pub(crate) fn of_pause_or_backoff(
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> impl Iterator<Item = Self> + use<> {
+        let backoff = observation.backoff(&spec.timing).map(|(backoff, remaining)| Self::BackingOff {
+            remaining,
+            failures: backoff.failures,
+            class: backoff.class,
+        });
+        observation.pause().map(|remaining| Self::Paused { remaining }).into_iter().chain(backoff)
     }
 
     /// The refusal while another controller holds this lock.

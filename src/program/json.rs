@@ -10,6 +10,7 @@ use crate::cloud::Usage;
 use crate::cluster::{ClusterSpec, Member, Metric, Observation, Reading, seconds_left};
 use crate::config::Config;
 use crate::findings::Finding;
+use crate::next::outlook;
 use crate::policy::{Policy, ScalingAction, Thresholds};
 use crate::release::ReleaseProgress;
 use crate::scaling::{OperationState, Outcome};
@@ -106,6 +107,8 @@ pub fn status(StatusValues { evaluation, spec, policy, usage, command_flags }: S
     let is_valid = is_complete && serving > 0 && cooldown.is_none();
     let mut cluster = metrics("", is_valid, |metric| means.get(&metric).map(|(reading, _)| reading.value));
     cluster.insert("metrics".to_owned(), readings(means.iter().map(|(metric, (r, _))| (*metric, r))));
+    let situation = evaluation.situation(spec);
+    let next = outlook(decision, situation);
     json!({
         "dropletMetrics": observation.members.iter().map(droplet).collect::<Vec<_>>(),
         "clusterMetrics": cluster,
@@ -117,6 +120,7 @@ pub fn status(StatusValues { evaluation, spec, policy, usage, command_flags }: S
         "nextLimits": next_limits(policy, observation),
         "pauseRemaining": observation.pause().map_or(0, seconds_left),
         "decision": **decision,
+        "next": { "state": next.key(), "text": command_flags.complete(&next.describe(situation)) },
         "findings": findings.iter().map(finding).collect::<Vec<_>>(),
         "release": ReleaseProgress::new(observation, spec, &evaluation.policy),
         "usage": usage,

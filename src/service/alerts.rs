@@ -10,6 +10,7 @@ use crate::cloud::CloudErrorKind;
 use crate::cluster::{Metric, Problem, ReleaseKind, ReleaseState, Verdict, elapsed, short_list};
 use crate::config::NotifyEvent;
 use crate::findings::FindingKind;
+use crate::next::{Next, Obstacle};
 use crate::policy::{Reason, Refusal};
 use crate::release::remark_on_times;
 use crate::text::clean;
@@ -207,12 +208,20 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
     for refusal in &decision.blocked_by {
         match refusal {
             Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } => {
-                add(NotifyEvent::AtMaximum, None, format!("{refusal}: {}", decision.why()));
+                let leavers = cluster.observation.as_ref().and_then(|seen| refusal.describe_leavers(seen));
+                let leavers = leavers.map(|text| format!("; {text}")).unwrap_or_default();
+                add(NotifyEvent::AtMaximum, None, format!("{refusal}: {}{leavers}", decision.why()));
             }
             Refusal::BackingOff { .. } => add(NotifyEvent::CannotScale, None, refusal.to_string()),
-            _ if refusal.needs_attention() => add(NotifyEvent::CannotScale, None, refusal.to_string()),
+            _ if refusal.needs_attention() => add(NotifyEvent::CannotScale, None, cluster.explain(refusal)),
             _ => {}
         }
+    }
+    // Only the plan of an operation knows these.
+    if let Some(Next::Blocked(Obstacle::Refused(Some(_), refusal))) = cluster.outlook()
+        && refusal.needs_attention()
+    {
+        add(NotifyEvent::CannotScale, None, cluster.explain(&refusal));
     }
     found
 }
@@ -258,6 +267,27 @@ mod tests {
             state
         };
         assert_eq!(sent(state), [(5, "cannot_scale"), (24, "recovered")]);
+    }
+
+    #[test]
+    fn what_only_the_plan_refuses_is_reported_too() {
+        let mut state = cluster(Fixture::new(3).load(0.95));
+        let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
+        observation.snapshot.as_mut().unwrap().regions = vec!["elsewhere".to_owned()];
+        assert_eq!(sent(|_| state.clone()), [(5, "cannot_scale")]);
+    }
+
+    #[test]
+    fn the_notification_of_the_maximum_names_the_workers_that_fill_it() {
+        let mut state = cluster(Fixture::new(3).max(3).load(0.95));
+        let clone = std::sync::Arc::make_mut(state.observation.as_mut().unwrap()).members.last_mut().unwrap();
+        clone
+            .droplet
+            .tags
+            .push(crate::cluster::OperationTag { at: now(), nonce: crate::cluster::Nonce::new(1) }.finishing());
+        let ending = format!("; {} takes up room until it has finished its jobs", clone.droplet.name);
+        let text = &Alerts::default().update(&state, now())[0].text;
+        assert!(text.ends_with(&ending), "{text}");
     }
 
     #[test]

@@ -161,7 +161,7 @@ fn order(state: &AppState, kind: &OperationKind) -> Result<Order, String> {
         return Err(refusal.to_string());
     }
     let plan = (kind.request)(None).and_then(|change| cluster.plan(&change)).ok_or_else(unknown)?;
-    Ok(Order::requested(plan.map_err(|refusal| refusal.to_string())?.change))
+    Ok(Order::requested(plan.map_err(|refusal| cluster.explain(&refusal))?.change))
 }
 
 /// Returns the event that ends an operation, if it is newer than `before`, an event's id and count.

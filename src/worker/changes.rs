@@ -42,7 +42,12 @@ impl Changes {
         let mut events = self.compare_droplets(&evaluation.observation);
         let findings = self.without_single_failures(&evaluation.findings, evaluation.observation.at);
         events.extend(self.compare_findings(&findings));
-        events.extend(self.compare_decision(&evaluation.decision, is_autoscaling));
+        if let Some(recommendation) = self.compare_decision(&evaluation.decision, is_autoscaling) {
+            let mut refusals = evaluation.decision.blocked_by.iter();
+            let leavers = refusals.find_map(|refusal| refusal.describe_leavers(&evaluation.observation));
+            events.push(recommendation);
+            events.extend(leavers.map(|text| EventKind::Finding { level: Level::Warning, droplet: None, text }));
+        }
         events
     }
 

@@ -114,7 +114,7 @@ impl<'a, C: Cloud, S: Future<Output = ()>> Driver<'a, C, S> {
             }
             let answer = next(goal, situation, &self.attempts);
             let operation = match (answer.clone(), last.take()) {
-                (Next::Done, _) => return Ok(()),
+                (answer, _) if goal.is_ended_at(&answer) => return Ok(()),
                 // An operation that has not changed anything is repeated only after a while.
                 (Next::Do(operation), last) if last.as_ref() != Some(&operation) => operation,
                 // It plans again with the lock, and the journal gets its refusal.
@@ -253,7 +253,7 @@ impl<'a, C: Cloud, S: Future<Output = ()>> Driver<'a, C, S> {
                     }
                     Delay::Jobs(_) if self.wait_for_drains(timing.poll).await? => return Ok(()),
                     Delay::Jobs(_) => return self.sleep(timing.poll / 3).await,
-                    Delay::Creation(_) | Delay::HealthChecks(_) | Delay::Release(_) => {}
+                    Delay::Autoscaling(_) | Delay::Creation(_) | Delay::HealthChecks(_) | Delay::Release(_) => {}
                 }
             }
             Next::Do(_) | Next::Done => {}
@@ -306,7 +306,7 @@ async fn unless_stopped<T>(stop: impl Future<Output = ()>, work: impl Future<Out
 /// Returns false for what others do meanwhile, such as scaling during a release.
 fn is_progress(delay: &Delay, observation: &Observation) -> bool {
     match delay {
-        Delay::Lock(_) | Delay::HealthChecks(_) | Delay::Release(Waiting::Lock(_)) => false,
+        Delay::Lock(_) | Delay::Autoscaling(_) | Delay::HealthChecks(_) | Delay::Release(Waiting::Lock(_)) => false,
         Delay::Release(Waiting::Start(_) | Waiting::Removal(_) | Waiting::Verdict) => {
             observation.replacements().next().is_some()
         }

@@ -13,7 +13,7 @@ use crate::cluster::{
     Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, ScalingRecord, Series, Unit,
 };
 use crate::findings::Finding;
-use crate::next::{Attempts, Goal, Next, Situation, next};
+use crate::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::observe::Samples;
 use crate::policy::{Decision, Policy, Refusal};
 use crate::scaling::{Change, Intent, Operation, OperationState, Plan, PlanOptions};
@@ -154,8 +154,27 @@ impl ClusterState {
 
     /// Returns what comes next for a goal, once the cluster has been read.
     pub(crate) fn next(&self, goal: &Goal) -> Option<Next> {
+        Some(next(goal, self.situation()?, &Attempts::WHILE_DRAINING))
+    }
+
+    /// Returns what autoscaling does next, or would if it were on.
+    pub(crate) fn outlook(&self) -> Option<Next> {
+        Some(outlook(self.decision.as_ref()?, self.situation()?))
+    }
+
+    /// Returns what [`Self::outlook`] adds to the decision.
+    pub(crate) fn remark(&self) -> Option<String> {
+        self.outlook()?.remark(self.situation()?)
+    }
+
+    fn situation(&self) -> Option<Situation<'_>> {
         let observation = self.observation.as_ref().filter(|_| self.group.is_none())?;
-        Some(next(goal, Situation { observation, spec: &self.spec, policy: &self.policy }, &Attempts::default()))
+        Some(Situation { observation, spec: &self.spec, policy: &self.policy })
+    }
+
+    /// Describes a refusal, with the droplets that are its cause.
+    pub(crate) fn explain(&self, refusal: &Refusal) -> String {
+        self.observation.as_ref().map_or_else(|| refusal.to_string(), |observation| refusal.explain(observation))
     }
 
     /// Returns true while an operation of this process is running.

@@ -137,6 +137,40 @@ fn doctor_reports_each_repair() {
 }
 
 #[test]
+fn workers_that_fill_the_maximum_are_named() {
+    let (api, home) = (Api::new(2, 0.1), tempfile::tempdir().unwrap());
+    let settings = format!("{QUICK}\nmin = 3\nmax = 3\ntarget.cpu = 60\nclone.drain = ['sh', '-c', 'exit 75']");
+    fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+    for (clone, nonce) in [("web001", 1), ("web002", 2)] {
+        let draining = OperationTag { at: Timestamp::now(), nonce: Nonce::new(nonce) }.draining();
+        api.tag(clone, &draining.replace("draining", "finishing"));
+    }
+    let named = "web001, web002 take up room until they have finished their jobs";
+    for line in ["status", "auto", "auto --dry-run", "up --yes", "scale 3 --yes"] {
+        let output = program(home.path(), &api, &["-o", "text"]).args(line.split(' ')).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(text.contains(named), "{line}: {text}");
+    }
+    let text = format!("Blocked: the maximum of 3 droplets is reached; {named}");
+    assert_eq!(run(home.path(), &api, "status").1["next"], json!({ "state": "blocked", "text": text }));
+}
+
+#[test]
+fn status_says_what_auto_does_next() {
+    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+    let settings = format!("{QUICK}\nmode = 'up-only'\ntarget.cpu = 60\nclone.drain = 'true'");
+    fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
+    let next = || run(home.path(), &api, "status").1["next"].clone();
+    let idle = OperationTag { at: Timestamp::now(), nonce: Nonce::new(1) }.draining();
+    api.tag("web001", &idle.replace("draining", "finishing"));
+    assert_eq!(next(), json!({ "state": "wait", "text": "Waiting for the jobs on web001" }));
+    api.tag("web001", &idle);
+    assert_eq!(next(), json!({ "state": "do", "text": "Removing idle workers" }));
+    assert_eq!(run(home.path(), &api, "auto").1["recovery"]["msg"], "web001 was removed");
+    assert_eq!(next(), json!({ "state": "done", "text": "Nothing to do" }));
+}
+
+#[test]
 fn plans_describe_what_happens_to_workers() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
     api.world.with(|world| world.add_built_image("next", Flaw::None));

@@ -123,3 +123,12 @@ async fn the_removal_of_a_worker_is_one_operation() {
     assert!(!log(&cluster).concat().contains("Recovery"), "{:#?}", log(&cluster));
     assert_eq!(cluster.operation_counts, [(("down", true), 1)].into());
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_log_names_the_workers_that_fill_the_maximum() {
+    let mut bench = workers(2, BACKLOG);
+    Arc::make_mut(&mut bench.policy).max = 3;
+    bench.down().await;
+    bench.set_backlog("40");
+    until(&mut serve(&bench, Duration::ZERO), has_logged("web002 takes up room until it has finished its jobs")).await;
+}

@@ -261,7 +261,7 @@ fn plan(context: &Context, intent: &Intent) -> Result<Plan, String> {
         ));
     }
     match context.cluster.plan_intent(intent) {
-        Some(plan) => plan.map_err(|refusal| context.complete(&refusal.to_string())),
+        Some(plan) => plan.map_err(|refusal| context.complete(&context.cluster.explain(&refusal))),
         None => Err("The cluster is still being read. Try again in a moment".to_owned()),
     }
 }

@@ -190,7 +190,8 @@ fn changes(context: &Context, decision: &Decision) -> Vec<Line<'static>> {
     let mut lines: Vec<Line> = Vec::new();
     // During an operation, only that operation is in the way.
     if !context.cluster.is_operating() {
-        let refusal = |refusal: &Refusal| Line::from(context.complete(&format!("· {refusal}")));
+        let refusal =
+            |refusal: &Refusal| Line::from(context.complete(&format!("· {}", context.cluster.explain(refusal))));
         lines.extend(decision.blocked_by.iter().map(refusal));
     }
     let now = decision.current;

@@ -10,6 +10,7 @@ use super::progress::RunningOperation;
 use super::{account, wrap};
 use crate::cluster::{Metric, elapsed, format_duration, plural};
 use crate::findings::Level;
+use crate::next::Next;
 use crate::policy::{Decision, Need, Policy, Reason, ScalingAction};
 use crate::release::{NextStep, ReleaseProgress};
 use crate::scaling::{OperationKind, Outcome};
@@ -116,7 +117,9 @@ impl Autoscaler {
         let Some(decision) = cluster.decision.as_deref() else {
             return summary("Connecting", theme.label, String::new(), vec!["Reading the cluster …".into()]);
         };
-        let hint = release_step(context).unwrap_or_else(|| Line::styled(limits(&cluster.policy), theme.label));
+        let remark = || cluster.remark().map(|text| Line::from(context.complete(&text)));
+        let hint =
+            release_step(context).or_else(remark).unwrap_or_else(|| Line::styled(limits(&cluster.policy), theme.label));
         if !cluster.auto {
             let scaler = cluster.observation.as_ref().and_then(|seen| seen.scaled_by());
             let title = scaler.map(|scaler| format!("{} scales this cluster", scaler.host));
@@ -124,11 +127,13 @@ impl Autoscaler {
             return summary(title, theme.label, format!("Recommended: {decision}"), vec![hint]);
         }
         if decision.action != decision.wanted {
-            let refusals: Vec<String> = decision.blocked_by.iter().map(ToString::to_string).collect();
+            let refusals: Vec<String> = decision.blocked_by.iter().map(|refusal| cluster.explain(refusal)).collect();
             let wanted = format!("Would {}: {}", decision.wanted, decision.why());
             return summary("Waiting", theme.warning, refusals.join("; "), vec![Line::styled(wanted, theme.label)]);
         }
+        let is_held = matches!(cluster.outlook(), Some(Next::Wait(_) | Next::Blocked(_)));
         let title = match decision.action {
+            ScalingAction::Up | ScalingAction::Down if is_held => "Waiting",
             ScalingAction::Up => OperationKind::UP.activity,
             ScalingAction::Down => OperationKind::DOWN.activity,
             ScalingAction::NoChange => "No change",
