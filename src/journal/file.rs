@@ -81,6 +81,13 @@ fn rotate(path: &Path) -> io::Result<()> {
     if matches!(lock.try_lock(), Err(TryLockError::WouldBlock)) {
         return Ok(());
     }
+    let result = rotate_locked(path);
+    // Closing is not enough while a program that is just being started has a copy of the file.
+    let _ = lock.unlock();
+    result
+}
+
+fn rotate_locked(path: &Path) -> io::Result<()> {
     match fs::metadata(path) {
         Ok(about) if about.len() >= MAX_BYTES / 2 => {}
         // Another process has just rotated it.
