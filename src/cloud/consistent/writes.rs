@@ -1,6 +1,6 @@
 //! The recent writes of one client, and what its reads have shown of them. This decides whether a response is outdated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -13,6 +13,9 @@ use crate::cluster::{Timing, elapsed};
 pub const CONFIRMATIONS: u32 = 3;
 
 const SHORTEST_PAUSE: Duration = Duration::from_millis(250);
+
+/// This many reads can wait for late responses without slowing each other down.
+const FEW_WAITING_READS: usize = 4;
 
 /// The server's clock is known from headers with whole seconds.
 const CLOCK_ERROR: Duration = Duration::from_secs(2);
@@ -147,7 +150,7 @@ impl Writes {
 
     /// Compares a response with the writes. Returns how long to wait before the next attempt if it is outdated.
     pub fn check(&mut self, attempt: &Attempt<'_>, content: Content<'_>, now: Stamp) -> Option<Duration> {
-        let (mut shown, mut pause) = (Vec::new(), None);
+        let (mut shown, mut pause, shared_pause) = (Vec::new(), None, self.shared_pause(now));
         for index in 0..self.recent.len() {
             let write = &self.recent[index];
             let is_later = write.at.unwrap_or(write.requested_at).sequence > attempt.called_at.sequence;
@@ -157,7 +160,9 @@ impl Writes {
             }
             match (write.fact.is_shown(attempt.query, content), write.at) {
                 (Some(true), _) => shown.push(index),
-                (Some(false), Some(at)) if !is_old => pause = pause.max(self.record_miss(index, at, attempt)),
+                (Some(false), Some(at)) if !is_old => {
+                    pause = pause.max(self.record_miss(index, at, attempt, shared_pause));
+                }
                 _ => {}
             }
         }
@@ -168,8 +173,23 @@ impl Writes {
         pause
     }
 
+    /// Returns the pause with which all waiting reads together send about two requests a second.
+    fn shared_pause(&self, now: Stamp) -> Duration {
+        let unsettled = self.recent.iter().filter(|write| write.at.is_some_and(|at| now.since(at) < self.longest_lag));
+        let outdated = unsettled.flat_map(|write| &write.queries).filter(|(_, visibility)| visibility.misses > 0);
+        let waiting = outdated.map(|(query, _)| query).collect::<BTreeSet<_>>().len();
+        let crowd = u32::try_from(waiting.saturating_sub(FEW_WAITING_READS)).unwrap_or(u32::MAX);
+        (self.shortest_pause() * 2).saturating_mul(crowd)
+    }
+
     /// Returns the pause before the next attempt, or `None` if someone has undone the write.
-    fn record_miss(&mut self, index: usize, at: Stamp, attempt: &Attempt<'_>) -> Option<Duration> {
+    fn record_miss(
+        &mut self,
+        index: usize,
+        at: Stamp,
+        attempt: &Attempt<'_>,
+        shared_pause: Duration,
+    ) -> Option<Duration> {
         let (shortest, age) = (self.shortest_pause(), attempt.sent_at.instant.saturating_duration_since(at.instant));
         let write = &mut self.recent[index];
         let is_strict = attempt.strict_since.is_some_and(|since| since.sequence < write.requested_at.sequence);
@@ -185,7 +205,7 @@ impl Writes {
         // Asking again before the usual lag has passed would only use up requests.
         let usual = self.lag.filter(|_| !self.is_uneven).unwrap_or_default().saturating_sub(age);
         let left = self.longest_lag.saturating_sub(attempt.sent_at.since(at));
-        Some(growing.min(self.step_poll * 2).max(usual).min(left))
+        Some(growing.min(self.step_poll * 2).max(usual).max(shared_pause).min(left))
     }
 
     fn record_shown(&mut self, index: usize, attempt: &Attempt<'_>, now: Stamp) {
