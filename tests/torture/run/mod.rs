@@ -2,7 +2,6 @@
 //! controllers, `controllers` runs dropscale, `old` imitates `scale.go`, `people` makes manual changes, `releases` asks for versions, and `checker` checks each
 //! step. Every fifth seed has `workers` instead of a load balancer, and `jobs` checks those.
 
-mod bounds;
 mod chaos;
 mod checker;
 mod controllers;
@@ -12,7 +11,6 @@ mod people;
 mod plan;
 pub mod recording;
 mod releases;
-mod settled;
 pub mod workers;
 
 use std::fmt;

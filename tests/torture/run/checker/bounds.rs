@@ -1,11 +1,12 @@
-//! The limits that apply at each moment, and how many droplets a release may create.
+//! The limits that apply at each moment, the maximum, and how many droplets a release may create.
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::{TemporaryLimits, elapsed, parse_replaces};
 use dropscale::simulator::World;
 use jiff::Timestamp;
 
-use super::checker::{Checker, Seen, look_at, now_of};
+use super::Checker;
+use super::seen::{Seen, look_at, now_of};
 
 impl Checker {
     /// Records that a person has run a command.
@@ -40,6 +41,19 @@ impl Checker {
             (self.policy.min, self.policy.max) = limits;
             self.disturbed = now;
         }
+    }
+
+    /// The droplets that count towards the maximum.
+    pub(super) fn members(&self) -> impl Iterator<Item = &Seen> {
+        let is_member = |(id, seen): &(&u64, &Seen)| seen.tags.contains(&self.spec.tag) || self.ours.contains(id);
+        self.droplets.iter().filter(is_member).map(|(_, seen)| seen)
+    }
+
+    pub(super) fn check_maximum(&self, now: Timestamp) -> Option<String> {
+        let (count, max) = (self.members().count(), self.policy.max + usize::from(self.has_extra()));
+        let (cost, limit) = (self.monthly_cost(), self.configured.max_monthly_cost.unwrap_or(u32::MAX));
+        ((count > max || cost > limit) && self.is_calm(now) && self.are_new_found)
+            .then(|| format!("{count} droplets for ${cost}, more than the maximum of {max} for ${limit}"))
     }
 
     pub(super) fn monthly_cost(&self) -> u32 {

@@ -3,8 +3,9 @@
 use dropscale::cluster::{OperationTag, PROTECT_TAG, Release};
 use dropscale::simulator::World;
 
-use super::checker::{Checker, Seen, is_check_tag, is_operation_tag, look_at, now_of};
-use super::releases::SIZES;
+use super::super::releases::SIZES;
+use super::Checker;
+use super::seen::{Seen, is_check_tag, is_operation_tag, look_at, now_of};
 
 /// DigitalOcean may take this long to create a droplet.
 const LONGEST_CREATION_S: i64 = 3600;

@@ -1,0 +1,76 @@
+//! Enough healthy droplets stay, and a failing health check removes none.
+
+use std::collections::BTreeMap;
+
+use dropscale::cluster::{Release, ReleaseState, elapsed, parse_replaces};
+use dropscale::simulator::Call;
+use jiff::Timestamp;
+
+use super::super::plan::ActorKind;
+use super::Checker;
+use super::seen::Seen;
+
+impl Checker {
+    /// Returns true if controllers can know which droplets respond. The API reports health checks with a delay.
+    fn is_health_known(&self, now: Timestamp) -> bool {
+        elapsed(self.health_changed, now) > self.spec.timing.metrics_step * 3 + self.spec.timing.health + self.grace
+    }
+
+    pub(super) fn check_minimum(&self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) -> Option<String> {
+        // A draining clone serves until it leaves the load balancer.
+        let serves = |(id, d): &(&u64, &Seen)| d.attached && d.answers && !(d.is_pending() && self.ours.contains(id));
+        let serving = |droplets: &BTreeMap<u64, Seen>| droplets.iter().filter(serves).count();
+        let (had, has) = (serving(before), serving(&self.droplets));
+        // A change that the load balancer rejects at first is retried.
+        let is_calm = elapsed(self.disturbed, now) > self.grace + self.spec.timing.attach && self.is_health_known(now);
+        (has < had && has < self.policy.min && is_calm)
+            .then(|| format!("{has} serve after {} {}, fewer than the minimum", call.method, call.path))
+    }
+
+    /// A clone that left the load balancer must serve again if the others fail before it is shut down.
+    pub(super) fn check_shutdown(&self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) -> Option<String> {
+        let id: u64 = call.path.strip_prefix("/v2/droplets/")?.strip_suffix("/actions")?.parse().ok()?;
+        let is_working = before.get(&id).is_some_and(|d| d.answers && d.status == "active");
+        let is_alone = !self.in_rotation(before).any(|d| d.answers);
+        (is_working && is_alone && self.joined.contains(&id) && self.is_health_known(now))
+            .then(|| format!("droplet {id} is shut down although no other droplet is healthy"))
+    }
+
+    /// Nothing is removed automatically while most droplets fail, unless a version that is being taken back explains that.
+    pub(super) fn check_mass_failure(
+        &self,
+        call: &Call,
+        before: &BTreeMap<u64, Seen>,
+        now: Timestamp,
+    ) -> Option<String> {
+        let kind = self.kinds.get(usize::try_from(call.caller / 1000).ok()?);
+        let is_automatic = matches!(kind, Some(ActorKind::Watch | ActorKind::Timer | ActorKind::Earlier));
+        let is_removal = call.method == "POST" && call.path.starts_with("/v2/tags/dropscale:draining:");
+        if !is_automatic || !is_removal {
+            return None;
+        }
+        let checked: Vec<&Seen> = self.in_rotation(before).collect();
+        let failing = checked.iter().filter(|d| !d.answers).count();
+        let tags = || before.values().flat_map(|d| &d.tags);
+        let release =
+            tags().filter_map(|tag| Release::parse(&self.spec.clone_prefix, tag)).max_by_key(|release| release.number);
+        let is_running = tags().any(|tag| tag.starts_with("dropscale:deploying:"));
+        let bad = release
+            .filter(|release| is_running && release.state == ReleaseState::Rejected)
+            .map(|release| release.other.image);
+        let is_bad = |d: &Seen| Some(d.image) == bad && d.tags.contains(&self.spec.ownership_tag());
+        // A rejected droplet that has replaced none yet may always leave again.
+        let is_additional = |d: &Seen| is_bad(d) && d.tags.iter().any(|tag| parse_replaces(tag).is_some());
+        let others = || checked.iter().filter(|d| !is_bad(d));
+        let is_explained =
+            before.values().any(is_additional) || others().filter(|d| !d.answers).count() * 2 <= others().count();
+        (failing * 2 > checked.len() && !is_explained && self.is_health_known(now))
+            .then(|| format!("a removal starts while {failing} of {} droplets fail", checked.len()))
+    }
+
+    /// The droplets that should get requests.
+    pub(super) fn in_rotation<'a>(&'a self, droplets: &'a BTreeMap<u64, Seen>) -> impl Iterator<Item = &'a Seen> {
+        let is_in_rotation = |(id, seen): &(&u64, &Seen)| seen.is_in_rotation(self.ours.contains(id));
+        droplets.iter().filter(is_in_rotation).map(|(_, seen)| seen)
+    }
+}

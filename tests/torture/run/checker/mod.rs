@@ -1,0 +1,206 @@
+//! Checks the world after every request that was carried out. It knows from the requests who created each droplet, and not
+//! from names. People and the old function may do anything; for a moment after it, our controllers cannot know it yet.
+
+mod bounds;
+mod health;
+mod locks;
+mod ownership;
+mod report;
+mod seen;
+mod settled;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use dropscale::cluster::{ClusterSpec, Lock, elapsed};
+use dropscale::policy::Policy;
+use dropscale::simulator::{Call, World};
+use jiff::Timestamp;
+use locks::is_operation;
+use seen::{Seen, is_check_tag, look_at, now_of};
+
+use super::Tally;
+use super::controllers::OLD;
+use super::plan::{ActorKind, BALANCER_TAG, Plan};
+
+pub struct Checker {
+    /// The droplets that a person has asked a controller to change.
+    pub requested: BTreeSet<u64>,
+    spec: ClusterSpec,
+    pub(super) configured: Policy,
+    /// With the limits that apply now.
+    policy: Policy,
+    /// How many droplets releases have created since the last request.
+    replacements: usize,
+    /// How long a controller may not know about other changes.
+    grace: Duration,
+    /// Whether the API can find new droplets immediately. Otherwise a controller may replace one that appears later.
+    are_new_found: bool,
+    verbose: bool,
+    droplets: BTreeMap<u64, Seen>,
+    /// The droplets that our controllers created or a person adopted.
+    ours: BTreeSet<u64>,
+    /// When a droplet last started or stopped responding.
+    health_changed: Timestamp,
+    /// Whether a controller scales automatically, by its number divided by 1000.
+    kinds: Vec<ActorKind>,
+    /// When people last changed a droplet.
+    touched: BTreeMap<u64, Timestamp>,
+    /// When someone else last changed the number of droplets.
+    disturbed: Timestamp,
+    /// Droplets that existed before and do not belong to the cluster.
+    others: BTreeMap<u64, Seen>,
+    /// The lock that each controller used.
+    operating: BTreeMap<u32, Lock>,
+    /// New droplets that the controller which created them has not seen yet.
+    unasked: BTreeSet<(u32, u64)>,
+    /// The droplets that have ever been behind the load balancer.
+    joined: BTreeSet<u64>,
+    /// For each droplet, when it got the tag for the last check of a removal.
+    checked: BTreeMap<u64, Timestamp>,
+    broken: Option<String>,
+    steps: VecDeque<String>,
+    pub(super) tally: Tally,
+}
+
+impl Checker {
+    pub fn of(plan: &Plan, verbose: bool) -> Self {
+        Self {
+            spec: plan.spec.clone(),
+            configured: plan.policy.clone(),
+            replacements: 0,
+            policy: plan.policy.clone(),
+            grace: plan.scenario.consistency.list_lag + plan.scenario.consistency.lag + Duration::from_secs(15),
+            are_new_found: plan.scenario.consistency.droplet_found_after.is_zero(),
+            verbose,
+            droplets: BTreeMap::new(),
+            ours: BTreeSet::new(),
+            health_changed: Timestamp::UNIX_EPOCH,
+            kinds: plan.actors.iter().map(|actor| actor.kind).collect(),
+            requested: BTreeSet::new(),
+            touched: BTreeMap::new(),
+            disturbed: Timestamp::UNIX_EPOCH,
+            others: BTreeMap::new(),
+            operating: BTreeMap::new(),
+            unasked: BTreeSet::new(),
+            joined: BTreeSet::new(),
+            checked: BTreeMap::new(),
+            broken: None,
+            steps: VecDeque::new(),
+            tally: Tally::default(),
+        }
+    }
+
+    /// Records the initial state.
+    pub fn begin(&mut self, world: &World) {
+        self.droplets = look_at(world);
+        if world.scenario().load_balancer.tag.as_deref() == Some(BALANCER_TAG) {
+            // The droplets have just joined the load balancer, which still checks their health.
+            self.health_changed = now_of(world);
+        }
+        let is_clone = |seen: &Seen| seen.tags.contains(&self.spec.ownership_tag());
+        self.ours = self.droplets.iter().filter(|(_, seen)| is_clone(seen)).map(|(id, _)| *id).collect();
+        let is_other = |seen: &&Seen| !seen.tags.contains(&self.spec.tag);
+        self.others =
+            self.droplets.iter().filter(|(_, seen)| is_other(seen)).map(|(id, seen)| (*id, seen.clone())).collect();
+    }
+
+    /// Records that a person changed a droplet.
+    pub fn people(&mut self, what: &str, droplet: u64, world: &World) {
+        let now = now_of(world);
+        self.step(now, &format!("people: {what}"));
+        self.tally.by_hand += 1;
+        self.touched.insert(droplet, now);
+        self.disturbed = now;
+        self.health_changed = now;
+        self.droplets = look_at(world);
+        // People add and remove the ownership tag on purpose.
+        let is_clone = self.droplets.get(&droplet).is_some_and(|seen| seen.tags.contains(&self.spec.ownership_tag()));
+        if is_clone {
+            self.ours.insert(droplet)
+        } else {
+            self.ours.remove(&droplet)
+        };
+    }
+
+    /// Checks a request that succeeded.
+    pub fn after_call(&mut self, call: &Call, world: &World) {
+        if call.method == "GET" {
+            return;
+        }
+        let now = now_of(world);
+        let after = look_at(world);
+        self.step(now, &format!("{:>7}  {} {}", call.caller, call.method, call.path));
+        let before = std::mem::replace(&mut self.droplets, after);
+        self.follow_limits(now);
+        self.joined.extend(before.iter().filter(|(_, seen)| seen.attached).map(|(id, _)| *id));
+        let changes = |(id, is): (&u64, &Seen)| {
+            let Some(was) = before.get(id) else { return false };
+            // The load balancer checks a droplet that joins for a while before it calls it healthy.
+            let has_joined = is.attached && !was.attached && !is.is_pending();
+            has_joined || (is.answers != was.answers && !is.has_operation() && !was.has_operation())
+        };
+        if self.droplets.iter().any(changes) {
+            self.health_changed = now;
+        }
+        if call.caller >= OLD {
+            self.disturbed = if before == self.droplets { self.disturbed } else { now };
+            for (id, seen) in &self.droplets {
+                if before.get(id) != Some(seen) {
+                    self.touched.insert(*id, now);
+                }
+            }
+            return;
+        }
+        self.check(call, &before, now);
+    }
+
+    fn check(&mut self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) {
+        self.follow_renewals(now);
+        let mut faults = Vec::new();
+        let after = self.droplets.clone();
+        let gone = before.iter().filter(|(id, _)| !after.contains_key(id));
+        for (id, seen) in gone.filter(|(id, _)| call.path == format!("/v2/droplets/{id}")) {
+            self.tally.deleted += 1;
+            faults.extend(self.check_deleted(*id, seen, now));
+        }
+        let made: Vec<_> = after.iter().filter(|(id, _)| !before.contains_key(id)).collect();
+        faults.extend(self.check_made(call, &made, now));
+        faults.extend(made.first().and_then(|(_, new)| self.count_replacement(new)));
+        for (id, seen) in &after {
+            if before.get(id).is_some_and(|was| seen.tags.difference(&was.tags).any(|tag| is_check_tag(tag))) {
+                self.checked.insert(*id, now);
+            }
+            // A change that the load balancer rejects at first is retried.
+            let is_known = !self.is_touched_within(*id, now, self.grace + self.spec.timing.attach);
+            if let Some(was) = before.get(id).filter(|_| is_known) {
+                faults.extend(self.check_changed(*id, was, seen));
+            }
+        }
+        faults.extend(self.check_minimum(call, before, now));
+        faults.extend(self.check_mass_failure(call, before, now));
+        faults.extend(self.check_shutdown(call, before, now));
+        faults.extend(self.check_unlock(call));
+        if is_operation(call, before, &after) {
+            faults.extend(self.check_claim(call.caller, now));
+        }
+        faults.extend(self.check_bystanders());
+        for fault in faults {
+            self.fault(now, &fault);
+        }
+    }
+
+    /// Returns true unless someone else has just changed the number of droplets.
+    fn is_calm(&self, now: Timestamp) -> bool {
+        elapsed(self.disturbed, now) > self.grace
+    }
+
+    /// Returns true if people have just changed a droplet, so that controllers cannot know it yet.
+    fn is_fresh(&self, id: u64, now: Timestamp) -> bool {
+        self.is_touched_within(id, now, self.grace)
+    }
+
+    fn is_touched_within(&self, id: u64, now: Timestamp, grace: Duration) -> bool {
+        self.touched.get(&id).is_some_and(|at| elapsed(*at, now) <= grace)
+    }
+}

@@ -1,0 +1,96 @@
+//! Controllers only change and delete what is theirs, and what they create can be traced to them.
+
+use dropscale::cluster::{Backoff, DETACHED_TAG, OperationTag, PROTECT_TAG, ReleaseRecord, parse_replaces};
+use dropscale::simulator::Call;
+use jiff::Timestamp;
+
+use super::super::controllers::caller_of;
+use super::super::plan::BALANCER_TAG;
+use super::Checker;
+use super::seen::{Seen, is_check_tag, is_operation_tag};
+
+impl Checker {
+    pub(super) fn check_deleted(&self, id: u64, seen: &Seen, now: Timestamp) -> Option<String> {
+        let timing = &self.spec.timing;
+        let why = if !self.ours.contains(&id) {
+            "we did not create it"
+        } else if seen.name == self.spec.base_droplet {
+            "it is the base droplet"
+        } else if seen.tags.contains(PROTECT_TAG) {
+            "it is protected"
+        } else if !seen.has_operation() {
+            "no operation works on it"
+        } else if seen.attached && !self.is_touched_within(id, now, self.grace + timing.drain + timing.shutdown) {
+            "it has not left the load balancer"
+        } else {
+            return None;
+        };
+        // However late the API is, a change before the last check is known.
+        let is_unknown = self.is_fresh(id, now) && self.touched.get(&id) >= self.checked.get(&id);
+        (!is_unknown).then(|| format!("{} (droplet {id}) was deleted although {why}: {seen:?}", seen.name))
+    }
+
+    pub(super) fn check_made(&mut self, call: &Call, made: &[(&u64, &Seen)], now: Timestamp) -> Option<String> {
+        let (id, seen) = made.first()?;
+        self.tally.created += 1;
+        self.ours.extend(made.iter().map(|(id, _)| **id));
+        if !seen.tags.contains(&self.spec.ownership_tag()) {
+            return Some(format!("{} (droplet {id}) was created without the ownership tag", seen.name));
+        }
+        if made.len() == 1 {
+            self.unasked.insert((call.caller, **id));
+        }
+        let pending = seen.tags.iter().find_map(|tag| OperationTag::parse_pending(tag));
+        if pending.is_none_or(|operation| caller_of(&operation.nonce) != call.caller) {
+            return Some(format!("{} (droplet {id}) was made without a trace of why", seen.name));
+        }
+        if made.len() > 1 {
+            // One request created two droplets. No controller can prevent that.
+            self.disturbed = now;
+        }
+        self.check_maximum(now)
+    }
+
+    /// Only clones of a running operation may be changed, and the tags of the base droplet that are meant for it.
+    pub(super) fn check_changed(&self, id: u64, was: &Seen, is: &Seen) -> Option<String> {
+        let prefix = &self.spec.clone_prefix;
+        let is_for_base = |tag: &str| {
+            self.spec.is_base_tag(tag)
+                || ReleaseRecord::parse(prefix, tag).is_some()
+                || Backoff::parse(&format!("{prefix}_release"), tag).is_some()
+        };
+        let is_base = is.name == self.spec.base_droplet;
+        let is_clone = self.ours.contains(&id) && !is_base;
+        let is_requested = self.requested.contains(&id);
+        let is_allowed = |tag: &str| match (is_base, is_clone) {
+            // Deleted everywhere when the release needs it no longer.
+            _ if parse_replaces(tag).is_some() => was.tags.contains(tag),
+            _ if is_check_tag(tag) => was.tags.contains(tag) || (is_clone && is.has_operation()),
+            _ if is_requested && [PROTECT_TAG, DETACHED_TAG, BALANCER_TAG, "dropscale-retired"].contains(&tag) => true,
+            (true, _) => is_for_base(tag),
+            // A clone is protected while it is left to DigitalOcean.
+            (_, true) if tag == PROTECT_TAG && is.tags.contains(tag) => is.is_pending(),
+            (_, true) if tag == PROTECT_TAG => was.is_left_to_cloud(),
+            (_, true) => is_operation_tag(tag) || *tag == self.spec.tag || tag == BALANCER_TAG,
+            // A person may remove the ownership tag during an operation.
+            _ => is_operation_tag(tag) && self.touched.contains_key(&id),
+        };
+        let mut changed = was.tags.symmetric_difference(&is.tags);
+        if let Some(tag) = changed.find(|tag| !is_allowed(tag)) {
+            return Some(format!("{} (droplet {id}) got or lost the tag {tag}", is.name));
+        }
+        let is_in_operation = is_requested || (is_clone && (was.has_operation() || is.has_operation()));
+        // A load balancer that selects by a tag gains and loses members when they boot and stop.
+        (was.attached != is.attached && was.status == is.status && !is_in_operation)
+            .then(|| format!("{} (droplet {id}) joined or left the load balancer outside an operation", is.name))
+    }
+
+    /// The base droplet stays, and so does everything outside the cluster.
+    pub(super) fn check_bystanders(&self) -> Option<String> {
+        if !self.droplets.values().any(|d| d.name == self.spec.base_droplet) {
+            return Some("the base droplet is gone".to_owned());
+        }
+        let (id, other) = self.others.iter().find(|(id, other)| self.droplets.get(id) != Some(other))?;
+        Some(format!("{} (droplet {id}) is not of the cluster, and was touched", other.name))
+    }
+}

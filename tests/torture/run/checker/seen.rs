@@ -1,0 +1,76 @@
+//! The droplets as they really are.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dropscale::cluster::OperationTag;
+use dropscale::simulator::World;
+use jiff::Timestamp;
+
+/// A droplet after the last step.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Seen {
+    pub name: String,
+    pub tags: BTreeSet<String>,
+    pub status: &'static str,
+    pub attached: bool,
+    /// Whether it responds to requests. The load balancer notices this later.
+    pub answers: bool,
+    /// Its price in dollars.
+    pub monthly: u32,
+    pub image: u64,
+}
+
+impl Seen {
+    pub fn has_operation(&self) -> bool {
+        self.tags.iter().any(|tag| is_operation_tag(tag))
+    }
+
+    pub fn is_pending(&self) -> bool {
+        self.tags.iter().any(|tag| OperationTag::parse_pending(tag).is_some())
+    }
+
+    pub fn is_left_to_cloud(&self) -> bool {
+        self.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some())
+    }
+
+    /// Returns true if it should get requests. An operation tag means nothing on a droplet that is not ours.
+    pub fn is_in_rotation(&self, is_ours: bool) -> bool {
+        self.attached && self.status == "active" && !(is_ours && self.has_operation())
+    }
+}
+
+pub(super) fn is_operation_tag(tag: &str) -> bool {
+    OperationTag::parse_pending(tag).is_some() || OperationTag::parse_draining(tag).is_some()
+}
+
+pub(super) fn is_check_tag(tag: &str) -> bool {
+    tag.starts_with("dropscale-check:")
+}
+
+pub(super) fn now_of(world: &World) -> Timestamp {
+    Timestamp::from_millisecond(world.now_ms()).unwrap()
+}
+
+/// Returns the current droplets.
+pub(super) fn look_at(world: &World) -> BTreeMap<u64, Seen> {
+    let balancer = world.balancers().iter().find(|balancer| balancer.name == world.scenario().load_balancer.name);
+    let is_member = |id: &u64| balancer.is_some_and(|balancer| balancer.members.contains_key(id));
+    world
+        .droplets()
+        .map(|d| {
+            let (attached, answers) = (is_member(&d.id), d.is_ready(world.now_ms()));
+            // Each machine that scales has one on the base droplet.
+            let tags = d
+                .tags
+                .iter()
+                .filter(|tag| !tag.starts_with("dropscale-seen:") && !tag.starts_with("dropscale-log:"))
+                .cloned()
+                .collect();
+            #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "whole dollars")]
+            let monthly = d.size.price_monthly as u32;
+            let seen =
+                Seen { name: d.name.clone(), tags, status: d.status(), attached, answers, monthly, image: d.image };
+            (d.id, seen)
+        })
+        .collect()
+}
