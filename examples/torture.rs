@@ -29,6 +29,9 @@ struct Arguments {
     /// The first seed.
     #[arg(long, default_value_t = 0)]
     from: u64,
+    /// The distance between two seeds. `--from 4 --step 5` runs only those with workers.
+    #[arg(long, default_value_t = 1)]
+    step: u64,
     /// Starts at the first seed with an API that answers late.
     #[arg(long, conflicts_with = "from")]
     late: bool,
@@ -76,7 +79,7 @@ fn many(arguments: &Arguments) -> ExitCode {
             if number >= arguments.seeds {
                 return sum;
             }
-            match run::start(arguments.from + number, false) {
+            match run::start(arguments.from + number * arguments.step, false) {
                 Ok(tally) => sum = sum.and(tally),
                 Err(found) if broken.fetch_add(1, Ordering::Relaxed) < arguments.show => println!("{found}\n"),
                 Err(found) => println!("seed {}: {}\n", found.seed, found.what),
