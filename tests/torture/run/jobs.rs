@@ -1,15 +1,16 @@
-//! What differs in the runs of a cluster without a load balancer: its workers, and what is checked.
+//! What differs in the runs of a cluster without a load balancer: its queue, and what people do to its workers.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use dropscale::cluster::{OperationTag, PROTECT_TAG};
+use dropscale::cluster::PROTECT_TAG;
 use dropscale::config::parse_str;
+use dropscale::findings::{Finding, findings};
 use dropscale::simulator::World;
 use fastrand::Rng;
 use tokio::time::sleep;
 
 use super::plan::{ActorKind, Plan};
+use super::releases::HELPER;
 use super::workers::use_workers;
 use super::{RandomRun, lock};
 
@@ -35,6 +36,8 @@ impl Plan {
         (self.policy.scale_up, self.policy.scale_down) = Default::default();
         self.policy.stabilization_down = Duration::from_secs(60);
         self.policy.release.retires_base = false;
+        // One removal can take as long as a job.
+        self.chaos += LONGEST_JOB;
         for actor in self.actors.iter_mut().filter(|actor| matches!(actor.kind, ActorKind::Old | ActorKind::Earlier)) {
             actor.kind = ActorKind::Watch;
         }
@@ -52,14 +55,15 @@ impl RandomRun {
         let mut rng = Rng::with_seed(self.plan.seed ^ 0x10b5);
         loop {
             let is_over = lock(&self.chaos).is_over();
-            {
+            self.world.with(|world| {
                 let queue = &mut *lock(&self.workers.queue);
                 queue.job_time = LONGEST_JOB.mul_f64(rng.f64().powi(3));
                 queue.waits = rng.bool();
                 queue.backlog = if is_over { 0 } else { rng.usize(0..=8 * self.plan.policy.max) }.to_string();
                 queue.broken =
                     ["drain", "check", "count"].into_iter().filter(|_| !is_over && rng.u8(0..10) == 0).collect();
-            }
+                lock(&self.checker).set_check_broken(queue.broken.contains(&"check"), world);
+            });
             if is_over {
                 return;
             }
@@ -67,22 +71,69 @@ impl RandomRun {
         }
     }
 
-    /// Returns what is wrong in the end. Clones that people have changed may wait for them.
-    pub(super) fn check_jobs_settled(&self, world: &World) -> Result<(), String> {
-        let spec = &self.plan.spec;
-        let is_ours = |tags: &BTreeSet<String>| {
-            tags.contains(&spec.ownership_tag()) && tags.contains(&spec.tag) && !tags.contains(PROTECT_TAG)
+    /// Lets people keep the workers that drain from their removal, until the faults end.
+    pub(super) async fn meddle_with_drains(self) {
+        let Some(every) = self.plan.people_every else { return };
+        let mut rng = Rng::with_seed(self.plan.seed ^ 0xd2a1);
+        loop {
+            sleep(every.mul_f64(rng.f64())).await;
+            if lock(&self.chaos).is_over() {
+                return;
+            }
+            self.world.with(|world| {
+                if let Some((what, id)) = self.change_draining_worker(&mut rng, world) {
+                    lock(&self.checker).people(&format!("{what} {id}"), id, world);
+                }
+            });
+        }
+    }
+
+    fn change_draining_worker(&self, rng: &mut Rng, world: &mut World) -> Option<(&'static str, u64)> {
+        let finishing = world.droplets().filter_map(|droplet| {
+            Some((droplet.id, droplet.tags.iter().find(|tag| tag.starts_with("dropscale:finishing:"))?.clone()))
+        });
+        let (id, tag) = rng.choice(finishing.collect::<Vec<_>>())?;
+        let what = match rng.u8(0..4) {
+            0 => {
+                world.create_tag(PROTECT_TAG).and_then(|()| world.tag_droplet(PROTECT_TAG, id)).ok()?;
+                world.untag_droplet(&tag, id).unwrap();
+                lock(&self.workers.queue).start_again(id, world);
+                "keep"
+            }
+            1 => {
+                world.untag_droplet(&self.plan.spec.ownership_tag(), id).ok()?;
+                "disown"
+            }
+            _ => return None,
         };
-        let clones = || world.droplets().filter(|droplet| is_ours(&droplet.tags) && droplet.status() != "new");
-        if let Some(clone) = clones().find(|clone| clone.tags.iter().any(|tag| OperationTag::is_unfinished(tag))) {
-            return Err(format!("{} is not settled: {:?}", clone.name, clone.tags));
+        Some((what, id))
+    }
+
+    /// Does what `status` advises for the workers that people have kept from their removal.
+    pub(super) async fn end_stuck_removals(self) {
+        let reader = self.life(self.plan.next, HELPER);
+        loop {
+            sleep(Duration::from_secs(120)).await;
+            let Ok(seen) = reader.controller(reader.nonces()).read_for_release().await else { continue };
+            for finding in findings(&seen, &self.plan.spec, &self.plan.policy.in_force(&seen)) {
+                self.world.with(|world| {
+                    if let Some((what, id)) = self.end_removal(&finding, world) {
+                        lock(&self.checker).people(&format!("{what} {id}"), id, world);
+                    }
+                });
+            }
         }
-        let is_left =
-            |tag: &&str| ["dropscale:deploying:", "dropscale:claim:"].iter().any(|start| tag.starts_with(start));
-        let needs_person = world.droplets().any(|it| it.tags.iter().any(|tag| tag.starts_with("dropscale:finishing:")));
-        match world.tags().into_iter().map(|(tag, _)| tag).find(is_left) {
-            Some(tag) if !needs_person => Err(format!("the tag {tag} is left")),
-            _ => Ok(()),
+    }
+
+    fn end_removal(&self, finding: &Finding, world: &mut World) -> Option<(&'static str, u64)> {
+        let (id, queue) = (finding.droplet?.0, &mut *lock(&self.workers.queue));
+        let words: Vec<&str> = finding.command.iter().flat_map(|line| line.split(' ')).collect();
+        if let ["doctl", "compute", "droplet", "untag", id, "--tag-name", tag] = words[..] {
+            let id = id.parse().unwrap();
+            world.untag_droplet(tag, id).ok()?;
+            queue.start_again(id, world);
+            return Some(("end the removal of", id));
         }
+        None
     }
 }

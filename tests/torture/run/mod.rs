@@ -1,6 +1,7 @@
 //! One run in virtual time, determined by its seed. `plan` chooses what happens, `chaos` lets requests fail and kills
-//! controllers, `controllers` runs dropscale, `old` imitates `scale.go`, `people` makes manual changes, `releases` asks for versions, and `checker` checks each
-//! step. Every fifth seed has `workers` instead of a load balancer, and `jobs` checks those.
+//! controllers, `controllers` runs dropscale, `old` imitates `scale.go`, `people` makes manual changes, `releases` asks for
+//! versions, and `checker` checks each step and the end. Every fifth seed has `workers` instead of a load balancer, and `jobs`
+//! keeps them busy.
 
 mod chaos;
 mod checker;
@@ -150,7 +151,7 @@ impl RandomRun {
         let clock = TokioClock::starting_at(Timestamp::from_second(EPOCH).unwrap());
         let world = SharedWorld::new(&plan.scenario, plan.seed, Arc::new(clock)).unwrap();
         let chaos = Arc::new(Mutex::new(Chaos::of(&plan)));
-        let workers = Workers::new(&world, Queue::default());
+        let workers = Workers::new(&world, Queue { unnoticed: plan.grace(), ..Queue::default() });
         world.with(|world| {
             plan.set_up(world);
             if recording::folder().is_some() {
@@ -159,12 +160,13 @@ impl RandomRun {
             lock(&checker).begin(world);
             let fates = Arc::clone(&chaos);
             world.inject(move |call| lock(&fates).fate(call));
-            if plan.has_jobs() {
-                let queue = Arc::clone(&workers.queue);
-                return world.before_each_call(move |call, world| lock(&queue).before_call(call, world));
-            }
-            let listener = Arc::clone(&checker);
-            world.before_each_call(move |call, _| lock(&listener).before_call(call));
+            let (listener, queue) = (Arc::clone(&checker), plan.has_jobs().then(|| Arc::clone(&workers.queue)));
+            world.before_each_call(move |call, world| {
+                lock(&listener).before_call(call);
+                if let Some(queue) = &queue {
+                    lock(queue).before_call(call, world);
+                }
+            });
             let witness = Arc::clone(&checker);
             world.after_each_call(move |call, world| lock(&witness).after_call(call, world));
         });
@@ -178,6 +180,7 @@ impl RandomRun {
         tokio::spawn(self.clone().meddle());
         if self.plan.has_jobs() {
             tokio::spawn(self.clone().vary_jobs());
+            tokio::spawn(self.clone().meddle_with_drains());
         }
         self.wait(self.plan.chaos).await?;
         lock(&self.chaos).end(self.plan.all_die);
@@ -187,17 +190,14 @@ impl RandomRun {
         });
         tokio::spawn(self.clone().come_next());
         tokio::spawn(self.clone().follow_advice());
+        if self.plan.has_jobs() {
+            tokio::spawn(self.clone().end_stuck_removals());
+        }
         let begin = Instant::now();
         let mut good = 0;
         loop {
             self.wait(CHECK_INTERVAL).await?;
-            let settled = self.world.with(|world| {
-                if self.plan.has_jobs() {
-                    self.check_jobs_settled(world)
-                } else {
-                    lock(&self.checker).check_settled(world)
-                }
-            });
+            let settled = self.world.with(|world| lock(&self.checker).check_settled(world));
             good = if settled.is_ok() { good + 1 } else { 0 };
             match settled {
                 Ok(()) if good > 1 => return Ok(self.tally(begin.elapsed())),

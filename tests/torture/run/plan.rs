@@ -178,12 +178,20 @@ impl Plan {
         }
     }
 
+    pub fn has_releases(&self) -> bool {
+        self.actors.iter().any(|actor| actor.kind == ActorKind::Releaser)
+    }
+
+    /// How long a controller may not know about other changes.
+    pub fn grace(&self) -> Duration {
+        self.scenario.consistency.list_lag + self.scenario.consistency.lag + Duration::from_secs(15)
+    }
+
     /// How long cleaning up may take after the last fault: a lock must expire, an unfinished operation is tried once more and then
     /// undone, and unused tags are deleted once an hour. A release may have to replace every clone.
     pub fn cleanup_timeout(&self) -> Duration {
         let timing = &self.spec.timing;
-        let has_releases = self.actors.iter().any(|actor| actor.kind == ActorKind::Releaser);
-        let replaced = if has_releases { self.policy.max + 2 } else { 0 };
+        let replaced = if self.has_releases() { self.policy.max + 2 } else { 0 };
         timing.longest_operation() * 5
             + timing.backoff_max * 3
             + Duration::from_secs(3600)

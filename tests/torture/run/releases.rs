@@ -20,7 +20,7 @@ use super::plan::ActorKind;
 use super::{RandomRun, lock};
 
 /// The caller who follows the advice.
-const HELPER: u32 = 950_000;
+pub const HELPER: u32 = 950_000;
 
 /// Sizes with their prices. The last one is mistyped.
 pub const SIZES: [(&str, u32); 4] = [("s-1vcpu-1gb", 6), ("s-1vcpu-2gb", 12), ("s-4vcpu-8gb", 48), ("s-1vcpu-1g", 0)];

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use dropscale::cluster::ClusterSpec;
 use dropscale::hook::{HookCall, HookError, Hooks};
-use dropscale::simulator::{Call, SharedWorld, World};
+use dropscale::simulator::{Call, Droplet, SharedWorld, World};
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep_until};
 
@@ -28,6 +28,10 @@ pub struct Queue {
     pub backlog: String,
     /// When each draining droplet becomes idle.
     pub idle_at: BTreeMap<u64, Instant>,
+    /// When each droplet has last started to take jobs again, in milliseconds since 1970.
+    pub started_at: BTreeMap<u64, i64>,
+    /// How long controllers may not know that a worker was started again.
+    pub unnoticed: Duration,
     /// The requests that have interrupted jobs.
     pub killed: Vec<String>,
 }
@@ -54,10 +58,35 @@ impl Queue {
     /// Records a request that stops a busy droplet. Every droplet is busy until it has drained.
     pub fn before_call(&mut self, call: &Call, world: &World) {
         let Some(id) = stopped_clone(call, world) else { return };
-        if self.idle_at.get(&id).is_none_or(|idle_at| *idle_at > Instant::now()) {
+        self.follow_boot(id, world);
+        let is_unnoticed = |at: &i64| u128::try_from(world.now_ms() - at).unwrap() < self.unnoticed.as_millis();
+        let is_busy = self.idle_at.get(&id).is_none_or(|idle_at| *idle_at > Instant::now());
+        if is_busy && !self.started_at.get(&id).is_some_and(is_unnoticed) {
             self.killed.push(format!("{} {}", call.method, call.path));
         }
     }
+
+    /// Lets a droplet take jobs again.
+    pub fn start_again(&mut self, id: u64, world: &World) {
+        if self.idle_at.remove(&id).is_some() {
+            self.started_at.insert(id, world.now_ms());
+        }
+    }
+
+    /// A droplet that was powered on takes jobs again.
+    fn follow_boot(&mut self, id: u64, world: &World) {
+        let boots = world.all_actions().filter(|action| action.droplet == id && action.kind == "power_on");
+        let last = boots.filter_map(|action| action.completed_at_ms).filter(|at| *at <= world.now_ms()).max();
+        if let Some(at) = last.filter(|at| self.started_at.get(&id) < Some(at)) {
+            self.idle_at.remove(&id);
+            self.started_at.insert(id, at);
+        }
+    }
+}
+
+/// Returns true if `clone.check` succeeds for a droplet, unless the program itself is broken.
+pub fn passes_check(droplet: &Droplet) -> bool {
+    droplet.is_on() && !droplet.unhealthy
 }
 
 /// Returns the running droplet that a request shuts down or deletes.
@@ -73,6 +102,16 @@ impl Workers {
         Self { world: world.clone(), queue: Arc::new(Mutex::new(queue)) }
     }
 
+    /// Returns when a droplet is idle, or `None` if it cannot be reached.
+    fn stop_taking_jobs(&self, id: u64) -> Option<Instant> {
+        self.world.with(|world| {
+            let queue = &mut *lock(&self.queue);
+            queue.follow_boot(id, world);
+            let is_on = world.droplet(id).is_ok_and(Droplet::is_on);
+            is_on.then(|| *queue.idle_at.entry(id).or_insert(Instant::now() + queue.job_time))
+        })
+    }
+
     async fn answer(self, call: HookCall) -> Result<String, HookError> {
         let exit = |code| Err(HookError::Failed { code: Some(code), text: format!("exit status: {code}") });
         let id =
@@ -85,17 +124,21 @@ impl Workers {
         match (program, id) {
             ("count", _) => Ok(lock(&self.queue).backlog.clone()),
             ("check", Some(id)) => {
-                let works =
-                    |world: &mut World| world.droplet(id).is_ok_and(|it| it.status() == "active" && !it.unhealthy);
-                if self.world.with(works) { Ok(String::new()) } else { exit(1) }
+                if self.world.with(|world| world.droplet(id).is_ok_and(passes_check)) {
+                    Ok(String::new())
+                } else {
+                    exit(1)
+                }
             }
             ("drain", Some(id)) => {
-                let (idle_at, waits) = {
-                    let queue = &mut *lock(&self.queue);
-                    (*queue.idle_at.entry(id).or_insert(Instant::now() + queue.job_time), queue.waits)
-                };
+                let Some(idle_at) = self.stop_taking_jobs(id) else { return exit(255) };
+                let waits = lock(&self.queue).waits;
                 if waits {
                     sleep_until(idle_at.min(Instant::now() + call.limit)).await;
+                    // A restart has cut the connection.
+                    if self.stop_taking_jobs(id) != Some(idle_at) {
+                        return exit(255);
+                    }
                 }
                 match (idle_at <= Instant::now(), waits) {
                     (true, _) => Ok(String::new()),

@@ -6,7 +6,7 @@ use dropscale::simulator::World;
 use jiff::Timestamp;
 
 use super::Checker;
-use super::seen::{Seen, look_at, now_of};
+use super::seen::{Seen, now_of};
 
 impl Checker {
     /// Records that a person has run a command.
@@ -19,7 +19,7 @@ impl Checker {
     pub fn account_changed(&mut self, what: &str, world: &World) {
         self.step(now_of(world), &format!("people: {what}"));
         let had_extra = self.has_extra();
-        self.droplets = look_at(world);
+        self.droplets = self.look_at(world);
         if had_extra && !self.has_extra() {
             self.disturbed = now_of(world);
         }

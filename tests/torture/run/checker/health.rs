@@ -17,8 +17,9 @@ impl Checker {
     }
 
     pub(super) fn check_minimum(&self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) -> Option<String> {
-        // A draining clone serves until it leaves the load balancer.
-        let serves = |(id, d): &(&u64, &Seen)| d.attached && d.answers && !(d.is_pending() && self.ours.contains(id));
+        // A draining clone serves until it leaves the load balancer. A worker takes no more jobs as soon as it is marked.
+        let is_out = |d: &Seen| if self.has_jobs { d.has_operation() } else { d.is_pending() };
+        let serves = |(id, d): &(&u64, &Seen)| d.attached && d.answers && !(is_out(d) && self.ours.contains(id));
         let serving = |droplets: &BTreeMap<u64, Seen>| droplets.iter().filter(serves).count();
         let (had, has) = (serving(before), serving(&self.droplets));
         // A change that the load balancer rejects at first is retried.
@@ -27,12 +28,12 @@ impl Checker {
             .then(|| format!("{has} serve after {} {}, fewer than the minimum", call.method, call.path))
     }
 
-    /// A clone that left the load balancer must serve again if the others fail before it is shut down.
+    /// A clone that left the load balancer must serve again if the others fail before it is shut down. A drained worker cannot.
     pub(super) fn check_shutdown(&self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) -> Option<String> {
         let id: u64 = call.path.strip_prefix("/v2/droplets/")?.strip_suffix("/actions")?.parse().ok()?;
         let is_working = before.get(&id).is_some_and(|d| d.answers && d.status == "active");
         let is_alone = !self.in_rotation(before).any(|d| d.answers);
-        (is_working && is_alone && self.joined.contains(&id) && self.is_health_known(now))
+        (!self.has_jobs && is_working && is_alone && self.joined.contains(&id) && self.is_health_known(now))
             .then(|| format!("droplet {id} is shut down although no other droplet is healthy"))
     }
 
@@ -45,7 +46,11 @@ impl Checker {
     ) -> Option<String> {
         let kind = self.kinds.get(usize::try_from(call.caller / 1000).ok()?);
         let is_automatic = matches!(kind, Some(ActorKind::Watch | ActorKind::Timer | ActorKind::Earlier));
-        let is_removal = call.method == "POST" && call.path.starts_with("/v2/tags/dropscale:draining:");
+        let is_removal = if self.has_jobs {
+            self.find_marked(before).is_some()
+        } else {
+            call.method == "POST" && call.path.starts_with("/v2/tags/dropscale:draining:")
+        };
         if !is_automatic || !is_removal {
             return None;
         }

@@ -79,15 +79,16 @@ impl Checker {
             self.unasked.iter().find(|(caller, id)| *caller == call.caller && self.droplets.contains_key(id))?;
         (is_own && !is_renewed).then(|| format!("{caller} gave up its claim and never asked after droplet {id}"))
     }
-}
 
-/// Returns true if a request is part of an operation, and not of locking or cleaning up.
-pub(super) fn is_operation(call: &Call, before: &BTreeMap<u64, Seen>, after: &BTreeMap<u64, Seen>) -> bool {
-    let is_tag = call.path.starts_with("/v2/tags");
-    let gained = |(id, is): (&u64, &Seen)| {
-        before.get(id).is_some_and(|was| is.tags.difference(&was.tags).any(|tag| is_operation_tag(tag)))
-    };
-    if is_tag { joins_by_tag(call) || after.iter().any(gained) } else { before != after }
+    /// Returns true if a request is part of an operation, and not of locking, cleaning up or reporting a worker idle.
+    pub(super) fn is_operation(&self, call: &Call, before: &BTreeMap<u64, Seen>) -> bool {
+        let is_tag = call.path.starts_with("/v2/tags");
+        let gained = |(id, is): (&u64, &Seen)| {
+            let is_of_operation = |tag: &String| is_operation_tag(tag) && !self.is_report(*id, tag);
+            before.get(id).is_some_and(|was| is.tags.difference(&was.tags).any(is_of_operation))
+        };
+        if is_tag { joins_by_tag(call) || self.droplets.iter().any(gained) } else { *before != self.droplets }
+    }
 }
 
 /// Returns true if a request adds a droplet to a load balancer by its tag.

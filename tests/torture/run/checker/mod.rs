@@ -3,6 +3,7 @@
 
 mod bounds;
 mod health;
+mod jobs;
 mod locks;
 mod ownership;
 mod report;
@@ -16,13 +17,13 @@ use dropscale::cluster::{ClusterSpec, Lock, elapsed};
 use dropscale::policy::Policy;
 use dropscale::simulator::{Call, World};
 use jiff::Timestamp;
-use locks::is_operation;
-use seen::{Seen, is_check_tag, look_at, now_of};
+use seen::{Seen, is_check_tag, now_of};
 
 use super::Tally;
 use super::controllers::OLD;
 use super::plan::{ActorKind, BALANCER_TAG, Plan};
 
+#[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 pub struct Checker {
     /// The droplets that a person has asked a controller to change.
     pub requested: BTreeSet<u64>,
@@ -58,6 +59,12 @@ pub struct Checker {
     joined: BTreeSet<u64>,
     /// For each droplet, when it got the tag for the last check of a removal.
     checked: BTreeMap<u64, Timestamp>,
+    /// Whether the droplets are workers, without a load balancer.
+    has_jobs: bool,
+    /// Whether `clone.check` fails everywhere.
+    is_check_broken: bool,
+    /// The workers that were told to finish their jobs, with the nonce of that operation.
+    asked: BTreeSet<(u64, String)>,
     broken: Option<String>,
     steps: VecDeque<String>,
     pub(super) tally: Tally,
@@ -70,7 +77,7 @@ impl Checker {
             configured: plan.policy.clone(),
             replacements: 0,
             policy: plan.policy.clone(),
-            grace: plan.scenario.consistency.list_lag + plan.scenario.consistency.lag + Duration::from_secs(15),
+            grace: plan.grace(),
             are_new_found: plan.scenario.consistency.droplet_found_after.is_zero(),
             verbose,
             droplets: BTreeMap::new(),
@@ -85,6 +92,9 @@ impl Checker {
             unasked: BTreeSet::new(),
             joined: BTreeSet::new(),
             checked: BTreeMap::new(),
+            has_jobs: plan.has_jobs(),
+            is_check_broken: false,
+            asked: BTreeSet::new(),
             broken: None,
             steps: VecDeque::new(),
             tally: Tally::default(),
@@ -93,7 +103,7 @@ impl Checker {
 
     /// Records the initial state.
     pub fn begin(&mut self, world: &World) {
-        self.droplets = look_at(world);
+        self.droplets = self.look_at(world);
         if world.scenario().load_balancer.tag.as_deref() == Some(BALANCER_TAG) {
             // The droplets have just joined the load balancer, which still checks their health.
             self.health_changed = now_of(world);
@@ -113,7 +123,7 @@ impl Checker {
         self.touched.insert(droplet, now);
         self.disturbed = now;
         self.health_changed = now;
-        self.droplets = look_at(world);
+        self.droplets = self.look_at(world);
         // People add and remove the ownership tag on purpose.
         let is_clone = self.droplets.get(&droplet).is_some_and(|seen| seen.tags.contains(&self.spec.ownership_tag()));
         if is_clone {
@@ -129,7 +139,7 @@ impl Checker {
             return;
         }
         let now = now_of(world);
-        let after = look_at(world);
+        let after = self.look_at(world);
         self.step(now, &format!("{:>7}  {} {}", call.caller, call.method, call.path));
         let before = std::mem::replace(&mut self.droplets, after);
         self.follow_limits(now);
@@ -157,6 +167,7 @@ impl Checker {
 
     fn check(&mut self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) {
         self.follow_renewals(now);
+        self.follow_drains();
         let mut faults = Vec::new();
         let after = self.droplets.clone();
         let gone = before.iter().filter(|(id, _)| !after.contains_key(id));
@@ -181,7 +192,7 @@ impl Checker {
         faults.extend(self.check_mass_failure(call, before, now));
         faults.extend(self.check_shutdown(call, before, now));
         faults.extend(self.check_unlock(call));
-        if is_operation(call, before, &after) {
+        if self.is_operation(call, before) {
             faults.extend(self.check_claim(call.caller, now));
         }
         faults.extend(self.check_bystanders());

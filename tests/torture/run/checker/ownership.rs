@@ -20,7 +20,10 @@ impl Checker {
             "it is protected"
         } else if !seen.has_operation() {
             "no operation works on it"
-        } else if seen.attached && !self.is_touched_within(id, now, self.grace + timing.drain + timing.shutdown) {
+        } else if !self.has_jobs
+            && seen.attached
+            && !self.is_touched_within(id, now, self.grace + timing.drain + timing.shutdown)
+        {
             "it has not left the load balancer"
         } else {
             return None;
@@ -66,6 +69,8 @@ impl Checker {
             // Deleted everywhere when the release needs it no longer.
             _ if parse_replaces(tag).is_some() => was.tags.contains(tag),
             _ if is_check_tag(tag) => was.tags.contains(tag) || (is_clone && is.has_operation()),
+            // The drain command runs without the lock, and can fail long after a person has kept the worker.
+            _ if tag == "dropscale-drain-failed" => (is_clone && is.is_finishing()) || self.touched.contains_key(&id),
             _ if is_requested && [PROTECT_TAG, DETACHED_TAG, BALANCER_TAG, "dropscale-retired"].contains(&tag) => true,
             (true, _) => is_for_base(tag),
             // A clone is protected while it is left to DigitalOcean.

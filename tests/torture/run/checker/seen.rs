@@ -3,8 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dropscale::cluster::OperationTag;
-use dropscale::simulator::World;
+use dropscale::simulator::{Droplet, World};
 use jiff::Timestamp;
+
+use super::super::workers::passes_check;
+use super::Checker;
 
 /// A droplet after the last step.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,8 +15,9 @@ pub(super) struct Seen {
     pub name: String,
     pub tags: BTreeSet<String>,
     pub status: &'static str,
+    /// Whether it is behind the load balancer. A worker only needs the cluster's tag.
     pub attached: bool,
-    /// Whether it responds to requests. The load balancer notices this later.
+    /// Whether it responds to requests, which the load balancer notices later, or passes `clone.check`.
     pub answers: bool,
     /// Its price in dollars.
     pub monthly: u32,
@@ -29,6 +33,10 @@ impl Seen {
         self.tags.iter().any(|tag| OperationTag::parse_pending(tag).is_some())
     }
 
+    pub fn is_finishing(&self) -> bool {
+        self.tags.iter().any(|tag| is_finishing_tag(tag))
+    }
+
     pub fn is_left_to_cloud(&self) -> bool {
         self.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some())
     }
@@ -40,7 +48,11 @@ impl Seen {
 }
 
 pub(super) fn is_operation_tag(tag: &str) -> bool {
-    OperationTag::parse_pending(tag).is_some() || OperationTag::parse_draining(tag).is_some()
+    OperationTag::parse_pending(tag).is_some() || OperationTag::parse_draining(tag).is_some() || is_finishing_tag(tag)
+}
+
+pub(super) fn is_finishing_tag(tag: &str) -> bool {
+    tag.starts_with("dropscale:finishing:")
 }
 
 pub(super) fn is_check_tag(tag: &str) -> bool {
@@ -51,26 +63,24 @@ pub(super) fn now_of(world: &World) -> Timestamp {
     Timestamp::from_millisecond(world.now_ms()).unwrap()
 }
 
-/// Returns the current droplets.
-pub(super) fn look_at(world: &World) -> BTreeMap<u64, Seen> {
-    let balancer = world.balancers().iter().find(|balancer| balancer.name == world.scenario().load_balancer.name);
-    let is_member = |id: &u64| balancer.is_some_and(|balancer| balancer.members.contains_key(id));
-    world
-        .droplets()
-        .map(|d| {
-            let (attached, answers) = (is_member(&d.id), d.is_ready(world.now_ms()));
+impl Checker {
+    /// Returns the current droplets.
+    pub(super) fn look_at(&self, world: &World) -> BTreeMap<u64, Seen> {
+        let balancer = world.balancers().iter().find(|balancer| balancer.name == world.scenario().load_balancer.name);
+        let see = |d: &Droplet| {
+            let (attached, answers) = if self.has_jobs {
+                let is_member = d.tags.contains(&self.spec.tag);
+                (is_member, passes_check(d) && !(is_member && self.is_check_broken))
+            } else {
+                (balancer.is_some_and(|balancer| balancer.members.contains_key(&d.id)), d.is_ready(world.now_ms()))
+            };
             // Each machine that scales has one on the base droplet.
-            let tags = d
-                .tags
-                .iter()
-                .filter(|tag| !tag.starts_with("dropscale-seen:") && !tag.starts_with("dropscale-log:"))
-                .cloned()
-                .collect();
+            let is_record = |tag: &str| tag.starts_with("dropscale-seen:") || tag.starts_with("dropscale-log:");
+            let tags = d.tags.iter().filter(|tag| !is_record(tag)).cloned().collect();
             #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "whole dollars")]
             let monthly = d.size.price_monthly as u32;
-            let seen =
-                Seen { name: d.name.clone(), tags, status: d.status(), attached, answers, monthly, image: d.image };
-            (d.id, seen)
-        })
-        .collect()
+            Seen { name: d.name.clone(), tags, status: d.status(), attached, answers, monthly, image: d.image }
+        };
+        world.droplets().map(|d| (d.id, see(d))).collect()
+    }
 }

@@ -5,7 +5,7 @@ use dropscale::simulator::World;
 
 use super::super::releases::SIZES;
 use super::Checker;
-use super::seen::{Seen, is_check_tag, is_operation_tag, look_at, now_of};
+use super::seen::{Seen, is_check_tag, is_operation_tag, now_of};
 
 /// DigitalOcean may take this long to create a droplet.
 const LONGEST_CREATION_S: i64 = 3600;
@@ -13,7 +13,7 @@ const LONGEST_CREATION_S: i64 = 3600;
 impl Checker {
     /// Returns what is wrong, if anything.
     pub fn check_settled(&mut self, world: &World) -> Result<(), String> {
-        self.droplets = look_at(world);
+        self.droplets = self.look_at(world);
         self.follow_limits(now_of(world));
         let is_being_created = |seen: &Seen| {
             let adding = seen.tags.iter().find_map(|tag| OperationTag::parse_adding(tag));

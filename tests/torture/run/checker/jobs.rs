@@ -1,0 +1,44 @@
+//! What only applies to workers. `Queue` checks that no request interrupts a job.
+
+use std::collections::BTreeMap;
+
+use dropscale::cluster::OperationTag;
+use dropscale::simulator::World;
+
+use super::Checker;
+use super::seen::{Seen, is_finishing_tag, is_operation_tag, now_of};
+
+fn nonce(tag: &str) -> String {
+    tag.rsplit(':').next().unwrap().to_owned()
+}
+
+impl Checker {
+    /// Records whether `clone.check` fails everywhere.
+    pub fn set_check_broken(&mut self, is_broken: bool, world: &World) {
+        if is_broken != self.is_check_broken {
+            self.step(now_of(world), if is_broken { "the check is broken" } else { "the check works again" });
+            (self.is_check_broken, self.health_changed) = (is_broken, now_of(world));
+            self.droplets = self.look_at(world);
+        }
+    }
+
+    pub(super) fn follow_drains(&mut self) {
+        for (id, seen) in &self.droplets {
+            self.asked.extend(seen.tags.iter().filter(|tag| is_finishing_tag(tag)).map(|tag| (*id, nonce(tag))));
+        }
+    }
+
+    /// Returns true for the tag that reports a worker idle. It needs no lock.
+    pub(super) fn is_report(&self, id: u64, tag: &str) -> bool {
+        OperationTag::parse_draining(tag).is_some() && self.asked.contains(&(id, nonce(tag)))
+    }
+
+    /// Returns the worker whose removal the last request has started.
+    pub(super) fn find_marked(&self, before: &BTreeMap<u64, Seen>) -> Option<u64> {
+        let is_marked = |id: &u64, is: &Seen| {
+            let was_free = before.get(id).is_some_and(|was| !was.has_operation());
+            was_free && is.tags.iter().any(|tag| is_operation_tag(tag) && !self.is_report(*id, tag))
+        };
+        self.droplets.iter().find(|(id, is)| self.has_jobs && is_marked(id, is)).map(|(id, _)| *id)
+    }
+}
