@@ -22,6 +22,9 @@ use super::{RandomRun, lock};
 /// Callers from this number on are not dropscale.
 pub const OLD: u32 = 1_000_000;
 
+/// A person who runs `adopt`.
+pub const ADOPTER: u32 = 2 * OLD;
+
 /// The controller that cleans up after the faults have ended.
 const NEXT: u32 = 900_000;
 

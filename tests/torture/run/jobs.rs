@@ -102,6 +102,7 @@ impl RandomRun {
             }
             1 => {
                 world.untag_droplet(&self.plan.spec.ownership_tag(), id).ok()?;
+                tokio::spawn(self.clone().adopt(id, rng.bool()));
                 "disown"
             }
             _ => return None,

@@ -73,6 +73,10 @@ pub struct Tally {
     pub deleted: u64,
     /// Droplets for which the drain command ran.
     pub drained: u64,
+    /// Droplets that `adopt` took over.
+    pub adopted: u64,
+    /// Of those, workers that a person had kept from a removal.
+    pub rescued: u64,
     /// Requests for a version that ended with it in use.
     pub released: u64,
     /// Times that the advice for a blocked release was followed.
@@ -95,6 +99,8 @@ impl Tally {
             created: self.created + other.created,
             deleted: self.deleted + other.deleted,
             drained: self.drained + other.drained,
+            adopted: self.adopted + other.adopted,
+            rescued: self.rescued + other.rescued,
             released: self.released + other.released,
             freed: self.freed + other.freed,
             settled_after_s: self.settled_after_s.max(other.settled_after_s),

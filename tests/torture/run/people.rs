@@ -1,11 +1,18 @@
 //! Manual changes to the cluster.
 
-use dropscale::cloud::NewDroplet;
-use dropscale::cluster::PROTECT_TAG;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dropscale::cloud::{Cloud, NewDroplet};
+use dropscale::cluster::{DropletId, PROTECT_TAG};
+use dropscale::observe::{MetricSelection, Observer};
+use dropscale::scaling::adopt;
 use dropscale::simulator::World;
 use fastrand::Rng;
 use tokio::time::sleep;
 
+use super::controllers::ADOPTER;
 use super::{RandomRun, lock};
 
 impl RandomRun {
@@ -79,12 +86,14 @@ impl RandomRun {
                 "cure"
             }
             11 if rng.bool() => {
-                world.create_tag(&ownership).ok()?;
-                world.tag_droplet(&ownership, id).ok()?;
-                "adopt"
+                tokio::spawn(self.clone().adopt(id, rng.bool()));
+                return None;
             }
             11 => {
                 world.untag_droplet(&ownership, id).ok()?;
+                if rng.bool() {
+                    tokio::spawn(self.clone().adopt(id, rng.bool()));
+                }
                 "disown"
             }
             _ => {
@@ -93,6 +102,37 @@ impl RandomRun {
             }
         };
         Some((format!("{what} {id} ({name})"), id))
+    }
+
+    /// Runs `adopt` for a droplet, and tries again a few times. A patient person first waits until the API shows everything.
+    pub(super) async fn adopt(self, id: u64, is_patient: bool) {
+        let mut known = BTreeSet::new();
+        if is_patient {
+            known = self.world.with(|world| world.droplet(id).map(|droplet| droplet.tags.clone())).unwrap_or_default();
+            sleep(self.plan.grace()).await;
+        }
+        for _ in 0..5 {
+            if lock(&self.chaos).is_over() {
+                return;
+            }
+            if self.try_to_adopt(DropletId(id)).await.is_some() {
+                return self.world.with(|world| {
+                    lock(&self.workers.queue).start_again(id, world);
+                    lock(&self.checker).check_adopted(id, &known, world);
+                });
+            }
+            sleep(Duration::from_secs(30)).await;
+        }
+    }
+
+    /// Makes the requests of the command, which refuses while an operation runs.
+    async fn try_to_adopt(&self, id: DropletId) -> Option<()> {
+        let (cloud, spec) = (self.life(self.plan.next, ADOPTER).cloud(), Arc::new(self.plan.spec.clone()));
+        let seen =
+            Observer::new(Arc::clone(&cloud), Arc::clone(&spec), MetricSelection::default()).read().await.ok()?;
+        seen.require_base(&spec).and(seen.require_known_tags()).ok().filter(|()| seen.lock().is_none())?;
+        cloud.create_tag(&spec.ownership_tag()).await.ok()?;
+        adopt(&*cloud, &spec, &seen, id).await.ok()
     }
 
     fn create(world: &mut World, name: &str, tag: &str) -> Option<(String, u64)> {

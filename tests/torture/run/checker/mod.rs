@@ -20,7 +20,7 @@ use jiff::Timestamp;
 use seen::{Seen, is_check_tag, now_of};
 
 use super::Tally;
-use super::controllers::OLD;
+use super::controllers::{ADOPTER, OLD};
 use super::plan::{ActorKind, BALANCER_TAG, Plan};
 
 #[expect(clippy::struct_excessive_bools, reason = "independent properties")]
@@ -159,6 +159,9 @@ impl Checker {
                 if before.get(id) != Some(seen) {
                     self.touched.insert(*id, now);
                 }
+            }
+            if call.caller == ADOPTER {
+                self.follow_adoption(&before, world);
             }
             return;
         }

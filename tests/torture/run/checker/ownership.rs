@@ -1,15 +1,37 @@
 //! Controllers only change and delete what is theirs, and what they create can be traced to them.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use dropscale::cluster::{Backoff, DETACHED_TAG, OperationTag, PROTECT_TAG, ReleaseRecord, parse_replaces};
-use dropscale::simulator::Call;
+use dropscale::simulator::{Call, World};
 use jiff::Timestamp;
 
 use super::super::controllers::caller_of;
 use super::super::plan::BALANCER_TAG;
 use super::Checker;
-use super::seen::{Seen, is_check_tag, is_operation_tag};
+use super::seen::{Seen, is_check_tag, is_finishing_tag, is_operation_tag, now_of};
 
 impl Checker {
+    /// Records the droplets that `adopt` has just given the ownership tag.
+    pub(super) fn follow_adoption(&mut self, before: &BTreeMap<u64, Seen>, world: &World) {
+        let ownership = self.spec.ownership_tag();
+        for (id, was) in before.iter().filter(|(_, was)| !was.tags.contains(&ownership)) {
+            if self.droplets.get(id).is_some_and(|is| is.tags.contains(&ownership)) {
+                self.tally.adopted += 1;
+                self.people(&format!("adopt {id} ({})", was.name), *id, world);
+            }
+        }
+    }
+
+    /// Checks that an adopted droplet has lost the operation tags that `adopt` could know. They would get it deleted.
+    pub fn check_adopted(&mut self, id: u64, known: &BTreeSet<String>, world: &World) {
+        let Some(seen) = self.droplets.get(&id) else { return };
+        self.tally.rescued += u64::from(known.iter().any(|tag| is_finishing_tag(tag)));
+        if let Some(tag) = seen.tags.intersection(known).find(|tag| is_operation_tag(tag)) {
+            self.fault(now_of(world), &format!("{} (droplet {id}) was adopted with the tag {tag}", seen.name));
+        }
+    }
+
     pub(super) fn check_deleted(&self, id: u64, seen: &Seen, now: Timestamp) -> Option<String> {
         let timing = &self.spec.timing;
         let why = if !self.ours.contains(&id) {
