@@ -10,6 +10,7 @@ use tokio::sync::Notify;
 
 use super::EPOCH;
 use super::plan::Plan;
+use super::releases::FIRST;
 
 /// The share of changes that fail during an outage.
 const OUTAGE: f64 = 0.97;
@@ -96,7 +97,7 @@ impl Chaos {
             _ if self.outage.contains(&call.at_ms) => OUTAGE,
             _ => self.change,
         };
-        if self.over || self.rng.f64() >= rate {
+        if self.over || call.caller == FIRST || self.rng.f64() >= rate {
             return ApiFault::None;
         }
         self.faults += 1;

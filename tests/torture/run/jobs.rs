@@ -44,6 +44,11 @@ impl Plan {
         self
     }
 
+    /// Returns true if a version is released before the faults start, and the first request is to undo that.
+    pub(super) fn starts_with_undo(&self) -> bool {
+        self.has_jobs() && self.has_releases() && self.seed.is_multiple_of(2)
+    }
+
     pub(super) fn has_jobs(&self) -> bool {
         self.spec.load_balancer.is_empty()
     }

@@ -77,6 +77,8 @@ pub struct Tally {
     pub adopted: u64,
     /// Of those, workers that a person had kept from a removal.
     pub rescued: u64,
+    /// Workers that a release removed without a successor, because it had no room.
+    pub made_room: u64,
     /// Requests for a version that ended with it in use.
     pub released: u64,
     /// Times that the advice for a blocked release was followed.
@@ -101,6 +103,7 @@ impl Tally {
             drained: self.drained + other.drained,
             adopted: self.adopted + other.adopted,
             rescued: self.rescued + other.rescued,
+            made_room: self.made_room + other.made_room,
             released: self.released + other.released,
             freed: self.freed + other.freed,
             settled_after_s: self.settled_after_s.max(other.settled_after_s),
@@ -180,6 +183,9 @@ impl RandomRun {
     }
 
     async fn run(self) -> Result<Tally, String> {
+        if self.plan.starts_with_undo() {
+            self.release_first().await;
+        }
         for index in 0..self.plan.actors.len() {
             tokio::spawn(self.clone().act(index));
         }

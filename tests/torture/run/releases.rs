@@ -13,14 +13,16 @@ use dropscale::release::{Blockage, NextStep, ReleaseProgress};
 use dropscale::scaling::{Change, Deployment, Operation, Selection};
 use dropscale::simulator::{Flaw, SimulatedCloud, World};
 use dropscale::worker::{Controller, ReleaseError};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::controllers::Living;
-use super::plan::ActorKind;
 use super::{RandomRun, lock};
 
 /// The caller who follows the advice.
 pub const HELPER: u32 = 950_000;
+
+/// The caller who releases a version before the faults start.
+pub const FIRST: u32 = 960_000;
 
 /// Sizes with their prices. The last one is mistyped.
 pub const SIZES: [(&str, u32); 4] = [("s-1vcpu-1gb", 6), ("s-1vcpu-2gb", 12), ("s-4vcpu-8gb", 48), ("s-1vcpu-1g", 0)];
@@ -28,10 +30,20 @@ pub const SIZES: [(&str, u32); 4] = [("s-1vcpu-1gb", 6), ("s-1vcpu-2gb", 12), ("
 type Machine = Controller<SimulatedCloud>;
 
 impl RandomRun {
+    /// Releases a version, so that there is one to undo.
+    pub(super) async fn release_first(&self) {
+        let mut first = self.life(self.plan.next, FIRST);
+        let mut machine = first.controller(first.nonces());
+        if let Ok(seen) = machine.read_for_release().await {
+            let release = Box::pin(first.command("dropscale deploy", &seen, &mut machine));
+            let _ = timeout(Duration::from_secs(3600), release).await;
+        }
+    }
+
     pub(super) async fn follow_advice(self) {
         let mut helper = self.life(self.plan.next, HELPER);
         let nonces = helper.nonces();
-        while self.plan.actors.iter().any(|actor| actor.kind == ActorKind::Releaser) {
+        while self.plan.has_releases() {
             sleep(Duration::from_secs(120)).await;
             let mut machine = helper.controller(Arc::clone(&nonces));
             let Ok(seen) = machine.read_for_release().await else { continue };
@@ -56,9 +68,12 @@ impl RandomRun {
 impl Living {
     pub(super) async fn releaser(&mut self) {
         let mut machine = self.controller(self.nonces());
+        let mut must_undo = self.run.plan.starts_with_undo() && self.caller % 1000 == 1;
         while !self.is_over() {
-            if let Ok(seen) = machine.read_for_release().await {
-                Box::pin(self.ask_for_something(&seen, &mut machine)).await;
+            match machine.read_for_release().await {
+                Ok(seen) if std::mem::take(&mut must_undo) => Box::pin(self.undo_at_maximum(&seen, &mut machine)).await,
+                Ok(seen) => Box::pin(self.ask_for_something(&seen, &mut machine)).await,
+                Err(_) => {}
             }
             sleep(Duration::from_secs(self.rng.u64(1..60))).await;
         }
@@ -67,7 +82,8 @@ impl Living {
     async fn ask_for_something(&mut self, seen: &Observation, machine: &mut Machine) {
         let until = seen.at + Duration::from_secs(self.rng.u64(60..900));
         let snapshot = self.rng.choice(seen.snapshots.iter().rev().take(4)).map(|image| image.id);
-        let what = match self.rng.u8(0..16) {
+        let what = match self.rng.u8(0..if self.run.plan.has_jobs() { 20 } else { 16 }) {
+            16.. => return Box::pin(self.undo_at_maximum(seen, machine)).await,
             0 => {
                 return self.change_account("deletes a snapshot", |world, _| {
                     if let Some(id) = snapshot {
@@ -101,6 +117,24 @@ impl Living {
         let options: Vec<&str> =
             [&size, "--extra", "--retire-base"].into_iter().filter(|_| self.rng.u8(0..3) == 0).collect();
         self.command(&format!("dropscale deploy {what} {}", options.join(" ")), seen, machine).await;
+    }
+
+    /// Undoes a release in a cluster that has no room for another worker. If there is none, it releases a version for the next time.
+    async fn undo_at_maximum(&mut self, seen: &Observation, machine: &mut Machine) {
+        if Deployment::undo(seen).is_none() {
+            return self.command("dropscale deploy", seen, machine).await;
+        }
+        for _ in 0..10 {
+            run(machine, Change::Up(self.run.plan.policy.max)).await;
+            let Ok(seen) = machine.read_for_release().await else { continue };
+            if seen.count() >= self.run.plan.policy.in_force(&seen).max {
+                return self.command("dropscale deploy --undo", &seen, machine).await;
+            }
+            sleep(Duration::from_secs(20)).await;
+            if self.is_over() {
+                return;
+            }
+        }
     }
 
     fn change_account(&self, what: &str, change: impl FnOnce(&mut World, u64)) {
@@ -187,7 +221,7 @@ impl Living {
         let (patience, caller) = (Duration::from_secs(self.rng.u64(0..longest)), self.caller);
         let signal = async {
             sleep(patience).await;
-            if caller == HELPER {
+            if [HELPER, FIRST].contains(&caller) {
                 pending::<()>().await;
             }
             lock(&checker).stops(&clock, caller);

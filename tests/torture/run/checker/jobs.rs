@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use dropscale::cluster::OperationTag;
-use dropscale::simulator::World;
+use dropscale::cluster::{OperationTag, elapsed, parse_replaces};
+use dropscale::simulator::{Call, World};
+use jiff::Timestamp;
 
+use super::super::plan::ActorKind;
+use super::super::releases::HELPER;
 use super::Checker;
 use super::seen::{Seen, is_finishing_tag, is_operation_tag, now_of};
 
@@ -40,5 +43,23 @@ impl Checker {
             was_free && is.tags.iter().any(|tag| is_operation_tag(tag) && !self.is_report(*id, tag))
         };
         self.droplets.iter().find(|(id, is)| self.has_jobs && is_marked(id, is)).map(|(id, _)| *id)
+    }
+
+    /// A release that has no room removes one worker without a successor, and no other one while that still has jobs.
+    pub(super) fn check_room(&mut self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) -> Option<String> {
+        // The removals of other controllers can also be those of scaling.
+        let kind = self.kinds.get(usize::try_from(call.caller / 1000).ok()?);
+        let is_release = kind == Some(&ActorKind::Releaser) || call.caller == HELPER;
+        let id = self.find_marked(before).filter(|id| is_release && !self.requested.contains(id))?;
+        let replaced = |seen: &Seen| seen.tags.iter().find_map(|tag| parse_replaces(tag)).map(|(old, _)| old.0);
+        let is_paired = replaced(&before[&id]).is_some() || before.values().any(|new| replaced(new) == Some(id));
+        let is_calm = elapsed(self.disturbed, now) > self.grace + self.spec.timing.attach;
+        if is_paired || self.members().count() < self.policy.max || !is_calm {
+            return None;
+        }
+        self.tally.made_room += 1;
+        let other = self.made_room.replace(id).filter(|other| self.ours.contains(other))?;
+        let is_busy = before.get(&other)?.is_finishing();
+        is_busy.then(|| format!("droplet {id} drains without a successor, although droplet {other} makes room already"))
     }
 }

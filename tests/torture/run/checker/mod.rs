@@ -65,6 +65,8 @@ pub struct Checker {
     is_check_broken: bool,
     /// The workers that were told to finish their jobs, with the nonce of that operation.
     asked: BTreeSet<(u64, String)>,
+    /// The last worker that a release has removed to make room.
+    made_room: Option<u64>,
     broken: Option<String>,
     steps: VecDeque<String>,
     pub(super) tally: Tally,
@@ -95,6 +97,7 @@ impl Checker {
             has_jobs: plan.has_jobs(),
             is_check_broken: false,
             asked: BTreeSet::new(),
+            made_room: None,
             broken: None,
             steps: VecDeque::new(),
             tally: Tally::default(),
@@ -194,6 +197,7 @@ impl Checker {
         faults.extend(self.check_minimum(call, before, now));
         faults.extend(self.check_mass_failure(call, before, now));
         faults.extend(self.check_shutdown(call, before, now));
+        faults.extend(self.check_room(call, before, now));
         faults.extend(self.check_unlock(call));
         if self.is_operation(call, before) {
             faults.extend(self.check_claim(call.caller, now));
