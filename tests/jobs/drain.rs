@@ -9,7 +9,7 @@ use dropscale::scaling::{Change, Outcome, PlanOptions, Selection};
 use dropscale::simulator::{ApiError, ApiFault, World};
 use tokio::time::sleep;
 
-use super::{BACKLOG, workers};
+use super::{BACKLOG, workers, workers_in};
 use crate::release::driver::MINUTE;
 use crate::scaling::bench::{Bench, pending as operation};
 
@@ -138,6 +138,34 @@ async fn a_report_does_not_count_after_a_restart() {
     assert_eq!(bench.finishing(), ["web001"]);
     bench.autoscale(&mut controller, MINUTE * 20).await;
     assert_eq!(bench.count(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_keeps_its_new_jobs_whenever_it_is_restarted() {
+    for delay in (0..).step_by(2).map(Duration::from_secs) {
+        let bench = workers_in("latency = { min = '6s', max = '6s' }\nboot.shutdown = '15s'", 1, BACKLOG);
+        bench.queue().job_time = Duration::ZERO;
+        bench.set_backlog("0");
+        bench.down().await;
+        let id = bench.by_hand("web001", |_, id| id);
+        let restart = async {
+            sleep(delay).await;
+            bench.world.with(|world| {
+                drop(world.cut_power(id));
+                if world.power_on(id).is_ok() {
+                    bench.queue().job_time = MINUTE * 60;
+                }
+                world.droplet(id).is_ok()
+            })
+        };
+        let mut controller = bench.controller();
+        let (existed, _) = tokio::join!(restart, bench.autoscale(&mut controller, MINUTE * 6));
+        assert_eq!(bench.queue().killed, [""; 0], "restarted after {delay:?}");
+        if !existed {
+            return;
+        }
+        assert!(delay < MINUTE * 6, "it is never removed");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -34,7 +34,12 @@ pub fn configuration(settings: &str) -> String {
 
 /// Workers whose jobs take three hours, with as many jobs as the droplets need.
 pub fn workers(clones: u32, settings: &str) -> Bench {
-    let mut bench = cluster(clones, "");
+    workers_in("", clones, settings)
+}
+
+/// Like [`workers`], with these settings of the simulator.
+fn workers_in(scenario: &str, clones: u32, settings: &str) -> Bench {
+    let mut bench = cluster(clones, scenario);
     let config =
         parse_str(&configuration(&format!("max = 6\ntiming.metrics_step = '2m'\n{settings}")), "jobs").unwrap();
     bench.policy = Arc::clone(&config.cluster().policy);

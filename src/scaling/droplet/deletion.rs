@@ -84,7 +84,7 @@ pub async fn delete(
         }
         let Some(droplet) = clone.check_removable(work).await? else { break };
         // A new clone can boot and take jobs between two attempts.
-        Form::of(&work.run.spec).require_idle(work, clone, &droplet)?;
+        Form::of(&work.run.spec).require_idle(work, clone, &droplet).await?;
         work.check_lock().await?;
         match work.run.cloud.delete_droplet(clone.id).await {
             Ok(()) => break,

@@ -134,7 +134,7 @@ impl Form {
     }
 
     /// Fails if stopping a clone that has drained could interrupt work.
-    pub fn require_idle(
+    pub async fn require_idle(
         self,
         work: &DropletWork<'_, impl Cloud>,
         clone: &TaggedClone,
@@ -142,7 +142,7 @@ impl Form {
     ) -> Result<(), Stop> {
         match self {
             Self::Balancer => Ok(()),
-            Self::Jobs => jobs::require_idle(work, clone, droplet),
+            Self::Jobs => Box::pin(jobs::require_idle(work, clone, droplet)).await,
         }
     }
 

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::TaggedClone;
 use super::check::{IfUnrunnable, run_check};
 use super::leave::{FINISHING, Removal};
-use crate::cloud::{Cloud, CloudError};
+use crate::cloud::{ActionStatus, Cloud, CloudError, DropletAction};
 use crate::cluster::{
     ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation, OperationTag, elapsed,
 };
@@ -43,7 +43,11 @@ fn must_drain(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> bool {
 }
 
 /// Fails if stopping this droplet could interrupt a job. Without a drain command, only a requested removal may do that.
-pub fn require_idle(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone, droplet: &Droplet) -> Result<(), Stop> {
+pub async fn require_idle(
+    work: &DropletWork<'_, impl Cloud>,
+    clone: &TaggedClone,
+    droplet: &Droplet,
+) -> Result<(), Stop> {
     // It could take a job between this check and the request. One that is overdue is not waited for.
     let age = elapsed(clone.since.min(droplet.created_at), work.run.cloud.clock().now());
     let is_booting = droplet.status == DropletStatus::New && age < work.run.spec.timing.boot;
@@ -52,18 +56,36 @@ pub fn require_idle(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone, dro
         return Err(Stop::failed(FailureClass::Changed, text));
     }
     let is_undone = droplet.pending().is_some() && droplet.draining().is_none();
-    if must_drain(work, droplet) || (is_undone && may_have_jobs(work, droplet)) {
+    let may_work = must_drain(work, droplet) || (is_undone && may_have_jobs(work, droplet));
+    if may_work || was_restarted(work, droplet).await? || has_booted_meanwhile(work, clone, droplet).await? {
         return Err(Stop::failed(FailureClass::Changed, format!("{} may have jobs by now", droplet.name)));
     }
     Ok(())
 }
 
-/// Returns true if a droplet may have booted since it was reported idle. Its workers then run again.
+/// Reads a finishing clone again after its actions, which can take long. Refuses if a person has kept it meanwhile.
+async fn has_booted_meanwhile(
+    work: &DropletWork<'_, impl Cloud>,
+    clone: &TaggedClone,
+    droplet: &Droplet,
+) -> Result<bool, Stop> {
+    if droplet.finishing().is_none() {
+        return Ok(false);
+    }
+    Ok(clone.check_removable(work).await?.is_some_and(|current| droplet.is_off() && !current.is_off()))
+}
+
+/// Returns true if a droplet is booting, or may have booted since it was reported idle. Its workers then run again.
 async fn was_restarted(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<bool, Stop> {
-    let report = droplet.draining().filter(|_| droplet.finishing().is_some() && !droplet.is_off());
-    let Some(report) = report else { return Ok(false) };
+    let Some(report) = droplet.draining().filter(|_| droplet.finishing().is_some()) else { return Ok(false) };
     let actions = work.read(|| work.run.cloud.actions(droplet.id)).await?.unwrap_or_default();
-    Ok(actions.iter().any(|action| action.started_at >= report.at && action.kind != "shutdown"))
+    let is_restart = |action: &DropletAction| match action.kind.as_str() {
+        "shutdown" => false,
+        "power_on" | "power_cycle" | "reboot" if action.status == ActionStatus::InProgress => true,
+        // A droplet can still answer in the first seconds of a reboot.
+        _ => !droplet.is_off() && action.completed_at.unwrap_or(action.started_at) >= report.at,
+    };
+    Ok(actions.iter().any(is_restart))
 }
 
 /// Marks a clone as finishing instead of removing it. Returns `None` if the removal can go on now.
@@ -160,6 +182,8 @@ pub async fn ask_if_idle(cloud: &impl Cloud, spec: &ClusterSpec, droplet: &Dropl
 }
 
 async fn report_idle(cloud: &impl Cloud, spec: &ClusterSpec, asked: &Droplet) -> Result<DrainAnswer, CloudError> {
+    // A restart during the next request must count as later than the report.
+    let answered_at = cloud.clock().now();
     // The command may have run for hours.
     let droplet = cloud.droplet(asked.id).await?;
     let is_unchanged =
@@ -167,7 +191,7 @@ async fn report_idle(cloud: &impl Cloud, spec: &ClusterSpec, asked: &Droplet) ->
     let Some(operation) = droplet.finishing().filter(|_| is_unchanged) else { return Ok(DrainAnswer::Busy) };
     if droplet.draining().is_none() {
         // A droplet that is off takes jobs again if it is powered on, so its report is dated as expired.
-        let at = if droplet.is_off() { Timestamp::UNIX_EPOCH } else { cloud.clock().now() };
+        let at = if droplet.is_off() { Timestamp::UNIX_EPOCH } else { answered_at };
         cloud.add_tag(&OperationTag { at, ..operation }.draining(), droplet.id).await?;
     }
     Ok(DrainAnswer::Idle)

@@ -150,7 +150,7 @@ impl<'a, C: Cloud> Removal<'a, C> {
         if place.had_left && terms.is_resumed {
             self.check_last_resort(&droplet).await.inspect_err(|_| self.has_detached = true)?;
         }
-        form.require_idle(work, clone, &droplet)?;
+        form.require_idle(work, clone, &droplet).await?;
 
         if droplet.status != DropletStatus::Off {
             deletion::shut_down(self).await?;
