@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dropscale::cluster::PROTECT_TAG;
 use dropscale::config::parse_str;
-use dropscale::findings::{Finding, findings};
+use dropscale::findings::{Finding, FindingKind, findings};
 use dropscale::simulator::World;
 use fastrand::Rng;
 use tokio::time::sleep;
@@ -76,7 +76,7 @@ impl RandomRun {
         }
     }
 
-    /// Lets people keep the workers that drain from their removal, until the faults end.
+    /// Lets people restart the workers that drain, or keep them from their removal, until the faults end.
     pub(super) async fn meddle_with_drains(self) {
         let Some(every) = self.plan.people_every else { return };
         let mut rng = Rng::with_seed(self.plan.seed ^ 0xd2a1);
@@ -110,12 +110,20 @@ impl RandomRun {
                 tokio::spawn(self.clone().adopt(id, rng.bool()));
                 "disown"
             }
-            _ => return None,
+            _ => {
+                // Each fails if the droplet is off already, or busy with another action.
+                let was_stopped = world.cut_power(id).is_ok();
+                if world.power_on(id).is_err() && !was_stopped {
+                    return None;
+                }
+                lock(&self.checker).tally.restarted += 1;
+                "restart"
+            }
         };
         Some((what, id))
     }
 
-    /// Does what `status` advises for the workers that people have kept from their removal.
+    /// Does what `status` advises for the workers that did not drain, if they are frozen or people have kept them.
     pub(super) async fn end_stuck_removals(self) {
         let reader = self.life(self.plan.next, HELPER);
         loop {
@@ -140,6 +148,7 @@ impl RandomRun {
             queue.start_again(id, world);
             return Some(("end the removal of", id));
         }
-        None
+        let is_frozen = matches!(finding.kind, FindingKind::NotDrained(_)) && queue.frozen.contains(&id);
+        (is_frozen && world.power_off(id)).then_some(("give up the jobs of", id))
     }
 }

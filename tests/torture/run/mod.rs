@@ -77,6 +77,8 @@ pub struct Tally {
     pub adopted: u64,
     /// Of those, workers that a person had kept from a removal.
     pub rescued: u64,
+    /// Workers that a person restarted while they drained.
+    pub restarted: u64,
     /// Workers that a release removed without a successor, because it had no room.
     pub made_room: u64,
     /// Requests for a version that ended with it in use.
@@ -103,6 +105,7 @@ impl Tally {
             drained: self.drained + other.drained,
             adopted: self.adopted + other.adopted,
             rescued: self.rescued + other.rescued,
+            restarted: self.restarted + other.restarted,
             made_room: self.made_room + other.made_room,
             released: self.released + other.released,
             freed: self.freed + other.freed,

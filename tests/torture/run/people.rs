@@ -77,12 +77,18 @@ impl RandomRun {
                 world.power_off(id);
                 "power off"
             }
+            8 if self.plan.has_jobs() => {
+                world.set_unhealthy(id, true);
+                lock(&self.workers.queue).frozen.push(id);
+                "freeze"
+            }
             8 | 9 => {
                 world.set_unhealthy(id, true);
                 "make sick"
             }
             10 => {
                 world.set_unhealthy(id, false);
+                lock(&self.workers.queue).frozen.retain(|frozen| *frozen != id);
                 "cure"
             }
             11 if rng.bool() => {
