@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::account::AccountTask;
 use super::cluster_task::{ClusterTask, Inbox, Instruction};
@@ -91,7 +92,7 @@ pub struct Handle {
     /// Takes commands.
     pub commands: mpsc::Sender<Command>,
     orders: mpsc::UnboundedSender<(usize, Order)>,
-    stop: watch::Sender<bool>,
+    stop: DropGuard,
 }
 
 impl Handle {
@@ -103,7 +104,7 @@ impl Handle {
     /// Ends the worker. A running operation releases its lock, so that it can be continued immediately. After `longest`,
     /// this no longer waits for it.
     pub async fn stop(&self, longest: Duration) {
-        self.stop.send_replace(true);
+        self.stop.token().cancel();
         let mut state = self.state.clone();
         // The channel closes when the last task has ended.
         let ended = async { while state.changed().await.is_ok() {} };
@@ -122,8 +123,8 @@ pub(super) struct Shared<C> {
     pub live: Option<Arc<dyn LiveSource>>,
     /// The reason why nothing may be changed, if there is one.
     pub refusal: Option<Refusal>,
-    /// Becomes true, or closes, when the worker ends.
-    pub stopped: watch::Receiver<bool>,
+    /// Cancelled when the worker ends.
+    pub stopped: CancellationToken,
 }
 
 impl<C: Cloud> Shared<C> {
@@ -146,7 +147,8 @@ impl<C: Cloud> Shared<C> {
 pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
     let (commands, received) = mpsc::channel(MAX_WAITING_COMMANDS);
     let (orders, ordered) = mpsc::unbounded_channel();
-    let (stop, stopped) = watch::channel(false);
+    let stopped = CancellationToken::new();
+    let stop = stopped.clone().drop_guard();
     let refusal = Refusal::from_flags(setup.read_only, setup.dry_run);
     let (publisher, state) = watch::channel(Arc::new(AppState {
         clusters: setup
@@ -238,12 +240,12 @@ async fn forward(
     tasks: Vec<mpsc::UnboundedSender<Instruction>>,
     account: Option<mpsc::UnboundedSender<Command>>,
     demo: Option<mpsc::Sender<DemoCommand>>,
-    mut stopped: watch::Receiver<bool>,
+    stopped: CancellationToken,
 ) {
     loop {
         let command = tokio::select! {
             biased;
-            _ = stopped.wait_for(|stopped| *stopped) => return,
+            () = stopped.cancelled() => return,
             Some(command) = commands.recv() => command,
             Some((cluster, order)) = orders.recv() => {
                 let _ = tasks.get(cluster).map(|task| task.send(Instruction::Order(order)));

@@ -108,11 +108,7 @@ impl<C: Cloud> ClusterTask<'_, C> {
         let runner = self.runner.fork();
         let (shared, report) = (Arc::clone(&self.shared), Arc::clone(&self.reporter));
         // Not one of `jobs`, so that it continues if this task crashes.
-        self.operation = Some(tokio::spawn(async move {
-            let mut stopped = shared.stopped.clone();
-            let stop = async { drop(stopped.wait_for(|stopped| *stopped).await) };
-            runner.run(order, report, stop).await
-        }));
+        self.operation = Some(tokio::spawn(async move { runner.run(order, report, shared.stopped.cancelled()).await }));
         self.schedule();
     }
 
