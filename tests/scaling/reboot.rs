@@ -8,7 +8,7 @@ use std::time::Duration;
 use dropscale::cloud::RebootMethod::{self, Graceful, PowerCycle};
 use dropscale::cluster::{DropletId, Nonce};
 use dropscale::scaling::{Change, Intent, OperationState, Order, Outcome, Phase, Reporter};
-use dropscale::simulator::{ApiFault, World};
+use dropscale::simulator::{ApiError, ApiFault, World};
 use dropscale::worker::Controller;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -383,4 +383,21 @@ async fn a_droplet_that_4f3f7fc_has_found_off_is_still_put_back() {
     bench.by_hand("web001", |world, id| world.untag_droplet("dropscale-rolling", id)).unwrap();
     bench.serve_for(MINUTE * 7).await;
     assert_eq!(bench.droplets(), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_droplet_that_cannot_return_does_not_hold_up_scaling() {
+    let mut bench = cluster(1, "");
+    bench.kill_reboot(Phase::Boot).await;
+    bench.by_hand("web001", |world, id| {
+        world.power_off(id);
+        world.inject(|call| match (call.method, call.path.ends_with("/actions")) {
+            ("POST", true) => ApiFault::Error(ApiError::unprocessable("no capacity")),
+            _ => ApiFault::None,
+        });
+    });
+    bench.configure().min = 2;
+    bench.serve_for(MINUTE * 30).await;
+    assert_eq!(bench.names(), ["web001", "web002"]);
+    bench.reports("web001 is off").await;
 }

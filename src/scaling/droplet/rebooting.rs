@@ -24,6 +24,8 @@ const LEFT_ALONE: Achievement = Achievement::new([
 pub enum Comeback {
     /// It may have booted, so it has to pass the health check again. Then this is achieved.
     Booted(Achievement),
+    /// Like `Booted`, after an earlier attempt. If it cannot return now, it is left to a person: recovery would hold up all scaling.
+    Recovered,
     /// The reboot was cancelled or has failed. A droplet that hangs would only delay that news.
     Unchanged,
 }
@@ -45,6 +47,11 @@ pub async fn bring_back(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, c
         Err(stop @ Stop::Failed { class: FailureClass::Health, .. }) if !may_be_off(work, droplet.id).await => {
             Err(stop)
         }
+        Err(stop @ Stop::Failed { class: FailureClass::Boot | FailureClass::Attach | FailureClass::Refused, .. })
+            if matches!(comeback, Comeback::Recovered) =>
+        {
+            Err(stop.and(&format!("{} stays out of service", droplet.name)))
+        }
         Err(stop) => return Err(stop.and(HOW_TO_PUT_BACK)),
         done => done,
     };
@@ -60,7 +67,7 @@ pub async fn recover(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> D
     }
     work.enter(Phase::Boot);
     power::wait_for_reboot(work, droplet.id).await?;
-    bring_back(work, droplet, Comeback::Booted(BACK)).await
+    bring_back(work, droplet, Comeback::Recovered).await
 }
 
 async fn rejoin(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, comeback: Comeback) -> DropletResult {
@@ -68,10 +75,12 @@ async fn rejoin(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, comeback:
     let Some(droplet) = power::ensure_on(work, droplet.id).await? else { return Ok(Done::new(name, LEFT_ALONE)) };
     let observation = work.read_cluster().await?;
     form.step_in(work, droplet.id, &observation).await?;
-    Ok(match comeback {
-        Comeback::Booted(what) => Done::new(name, what).and(form.check_anew(work, &droplet, &observation).await?),
-        Comeback::Unchanged => Done::new(name, PUT_BACK),
-    })
+    let what = match comeback {
+        Comeback::Booted(what) => what,
+        Comeback::Recovered => BACK,
+        Comeback::Unchanged => return Ok(Done::new(name, PUT_BACK)),
+    };
+    Ok(Done::new(name, what).and(form.check_anew(work, &droplet, &observation).await?))
 }
 
 async fn may_be_off(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> bool {
