@@ -5,6 +5,7 @@ use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use dropscale::cloud::Cloud;
 use dropscale::cloud::RebootMethod::{self, Graceful, PowerCycle};
 use dropscale::cluster::{DropletId, Nonce};
 use dropscale::scaling::{Change, Intent, OperationState, Order, Outcome, Phase, Reporter};
@@ -231,7 +232,9 @@ async fn recovery_does_not_power_on_what_a_person_has_powered_off() {
     let bench = cluster(1, "");
     bench.kill_reboot(Phase::Drain).await;
     bench.by_hand("web001", World::cut_power).unwrap();
-    sleep(MINUTE * 6).await;
+    sleep(MINUTE).await;
+    bench.cloud(2).take_snapshot(bench.by_hand("web001", |_, id| DropletId(id)), "backup").await.unwrap();
+    sleep(MINUTE * 20).await;
     assert_eq!(text(&bench.run(Change::Recover).await), "web001 was powered off, taken out or deleted meanwhile");
     let clone = &bench.clones()[0];
     assert_eq!((clone.status, &clone.tags[..]), ("off", &["web".to_owned()][..]));
@@ -400,4 +403,16 @@ async fn a_droplet_that_cannot_return_does_not_hold_up_scaling() {
     bench.serve_for(MINUTE * 30).await;
     assert_eq!(bench.names(), ["web001", "web002"]);
     bench.reports("web001 is off").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_droplet_that_4f3f7fc_has_put_back_and_then_detached_stays_out() {
+    let bench = cluster(1, "");
+    bench.run(Change::Detach(bench.by_hand("web-base", |_, id| DropletId(id)))).await;
+    let before = bench.droplets();
+    // That version leaves this tag on it.
+    let tag = "dropscale-rebooting";
+    bench.by_hand("web-base", |world, id| world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id))).unwrap();
+    bench.serve_for(MINUTE * 7).await;
+    assert_eq!(bench.droplets(), before);
 }

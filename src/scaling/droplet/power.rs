@@ -11,6 +11,10 @@ use crate::scaling::run::DropletWork;
 /// An action can be dated this long before its request, since the server's clock is only known roughly.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 
+/// The kinds of actions after which a droplet is meant to be off, and on.
+const STOPS: [&str; 2] = ["shutdown", "power_off"];
+const STARTS: [&str; 3] = ["power_on", "reboot", "power_cycle"];
+
 /// Powers a droplet on, and returns it as soon as it is active.
 pub async fn power_on(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<Droplet, Stop> {
     let (Droplet { id, name, .. }, timing) = (droplet, &work.run.spec.timing);
@@ -30,7 +34,10 @@ pub async fn ensure_on(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> Res
     match work.read_droplet(id).await? {
         Some(droplet) if droplet.is_off() => {
             let actions = work.read(|| work.run.cloud.actions(id)).await?.unwrap_or_default();
-            if actions.first().is_some_and(|last| ["shutdown", "power_off"].contains(&last.kind.as_str())) {
+            // A person may have resized it or taken a snapshot since.
+            let mut kinds = actions.iter().map(|action| action.kind.as_str());
+            let last = kinds.find(|kind| STOPS.contains(kind) || STARTS.contains(kind));
+            if last.is_some_and(|kind| STOPS.contains(&kind)) {
                 return Ok(None);
             }
             power_on(work, &droplet).await.map(Some)

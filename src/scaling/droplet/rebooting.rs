@@ -6,7 +6,7 @@
 use super::{Form, power};
 use crate::cloud::Cloud;
 use crate::cluster::{
-    DETACHED_TAG, Droplet, DropletId, FailureClass, Observation, REBOOTING_TAG, RETIRED_TAG, ROLLING_TAG,
+    DETACHED_TAG, Droplet, DropletId, FailureClass, Member, Observation, REBOOTING_TAG, RETIRED_TAG, ROLLING_TAG,
 };
 use crate::scaling::Phase;
 use crate::scaling::result::{Achievement, Done, DropletResult, HOW_TO_PUT_BACK, Stop};
@@ -60,9 +60,11 @@ pub async fn bring_back(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, c
 }
 
 /// Brings a droplet back after its operation was interrupted. The reboot is never repeated.
-pub async fn recover(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> DropletResult {
-    // An earlier version has ignored the tag.
-    if [DETACHED_TAG, RETIRED_TAG].iter().any(|tag| droplet.has_tag(tag)) {
+pub async fn recover(work: &DropletWork<'_, impl Cloud>, member: &Member) -> DropletResult {
+    let droplet = &member.droplet;
+    // An earlier version has ignored the tag, or has put the droplet back before a person took it out.
+    let has_left_again = member.stage().is_detached() && !droplet.has_tag(ROLLING_TAG);
+    if has_left_again || [DETACHED_TAG, RETIRED_TAG].iter().any(|tag| droplet.has_tag(tag)) {
         return remove_tags(work, droplet.id).await.map(|()| Done::new(&droplet.name, LEFT_ALONE));
     }
     work.enter(Phase::Boot);

@@ -109,7 +109,7 @@ impl<C: Cloud> Run<C> {
             .map(|(work, clone)| async move { work.end(recover_addition(&work, observation, clone).await) });
         let rolling = rolling.into_iter().map(|(work, member)| async move {
             work.end(if member.droplet.has_tag(REBOOTING_TAG) {
-                rebooting::recover(&work, &member.droplet).boxed().await
+                rebooting::recover(&work, member).boxed().await
             } else {
                 outside::end_rolling(&work, member, HealthResults::Any).await
             })
