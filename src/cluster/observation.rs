@@ -287,7 +287,8 @@ impl Observation {
     /// of a release and its predecessor stay until the release removes one of them.
     pub fn removable(&self, spec: &ClusterSpec, is_requested: bool) -> impl Iterator<Item = &Member> {
         let is_removable = move |m: &&Member| match m.stage() {
-            Stage::InService => true,
+            // It may fail its check only because it is rebooting.
+            Stage::InService => is_requested || !m.is_rolling(),
             Stage::Off => is_requested,
             stage @ Stage::Out(_) => is_requested && stage.is_detached(),
             Stage::Creating | Stage::Joining | Stage::Finishing | Stage::Leaving | Stage::Abandoned => false,

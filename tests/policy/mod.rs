@@ -218,6 +218,14 @@ fn a_clone_that_is_off_can_be_removed_at_the_minimum() {
 }
 
 #[test]
+fn autoscaling_does_not_choose_a_clone_that_is_rebooting() {
+    let mut seen = loads(&[0.1; 3]);
+    seen.members[2].droplet.tags.push("dropscale-rebooting".to_owned());
+    seen.members[2].health = Health::Unhealthy;
+    assert_eq!(seen.next_to_remove(&spec(), false).map(|clone| clone.droplet.id), Some(DropletId(1)));
+}
+
+#[test]
 fn a_reached_droplet_limit_refuses_the_plan() {
     let mut seen = loads(&[0.5, 0.5]);
     seen.droplet_limit = Some(2);
