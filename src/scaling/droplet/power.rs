@@ -59,7 +59,10 @@ pub async fn reboot(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, metho
     let text = match work.poll(limit, || work.run.cloud.action(*id, action), has_ended).await? {
         Some(ActionStatus::Completed) => return Ok(()),
         Some(_) => format!("DigitalOcean could not reboot {name}"),
-        None => format!("DigitalOcean did not finish the reboot of {name} within {}", format_duration(limit)),
+        None => format!(
+            "DigitalOcean did not finish the reboot of {name} within {}, and may still do so",
+            format_duration(limit)
+        ),
     };
     Err(Stop::failed(FailureClass::Boot, text))
 }

@@ -130,7 +130,10 @@ impl<C: Cloud> Run<C> {
 
 async fn reboot_outside(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, method: RebootMethod) -> DropletResult {
     power::reboot(work, droplet, method).await?;
-    power::ensure_on(work, droplet.id).await?;
+    if power::ensure_on(work, droplet.id).await?.is_none() {
+        let text = format!("the reboot has ended. {} was powered off or deleted meanwhile", droplet.name);
+        return Err(Stop::failed(FailureClass::Changed, text));
+    }
     Ok(Done::new(&droplet.name, REBOOTED_OUTSIDE))
 }
 
