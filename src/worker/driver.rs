@@ -4,7 +4,7 @@
 //! The rules are the same for every goal:
 //! - A stop ends a wait at once. An operation gets [`STOP_TIMEOUT`] to release its lock.
 //! - A rejected token ends it. After any other error of the API, it reads again.
-//! - It gives up after [`PATIENCE`] without progress. It says what it waits for, and repeats that every few minutes.
+//! - It gives up after [`PATIENCE`] of errors or obstacles. What ends without help is waited for: it says what it waits for, and repeats that every few minutes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use crate::policy::Refusal;
 use crate::release::{StepAction, Waiting};
 use crate::scaling::{OperationState, Outcome, Reporter};
 
-/// How long a goal may make no progress.
+/// How long errors or obstacles may keep a goal from making progress.
 const PATIENCE: Duration = Duration::from_secs(600);
 
 /// How long an interrupted operation may take to release its lock.
@@ -67,6 +67,8 @@ pub(crate) struct Driver<'a, C, S: Future> {
     /// What the last message was about, and its time.
     said: Option<(String, Instant)>,
     stalled_since: Option<Instant>,
+    /// The start of the current outage.
+    unread_since: Option<Instant>,
     /// Why the last operation was refused, until the next response shows whether another machine was only faster.
     refusal: Option<String>,
     /// The highest number of a release so far, and when it was first read.
@@ -86,6 +88,7 @@ impl<'a, C: Cloud, S: Future<Output = ()>> Driver<'a, C, S> {
             own_lock: None,
             said: None,
             stalled_since: None,
+            unread_since: None,
             refusal: None,
             newest_release: (None, Instant::now()),
         }
@@ -161,6 +164,7 @@ impl<'a, C: Cloud, S: Future<Output = ()>> Driver<'a, C, S> {
     async fn accept(&mut self, read: Result<Observation, CloudError>) -> Result<Option<Arc<Observation>>, Halt> {
         let timing = &self.controller.spec.timing;
         let (step_poll, poll) = (timing.step_poll, timing.poll);
+        self.unread_since.take_if(|_| read.is_ok());
         match read {
             Ok(observation) if self.is_outdated(&observation) => self.sleep(step_poll).await.map(|()| None),
             Ok(observation) => {
@@ -171,7 +175,7 @@ impl<'a, C: Cloud, S: Future<Output = ()>> Driver<'a, C, S> {
             Err(error) if error.is_unauthorized() => Err(Halt::Unauthorized(error)),
             Err(error) => {
                 self.say_once("unread", &format!("{}. Retrying", error.explain()));
-                self.check_patience(error.explain())?;
+                check_patience(&mut self.unread_since, error.explain())?;
                 self.sleep(poll).await.map(|()| None)
             }
         }
@@ -251,7 +255,10 @@ impl<'a, C: Cloud, S: Future<Output = ()>> Driver<'a, C, S> {
                         self.is_current = !self.wait_for_drains(DRAIN_PATIENCE).await?;
                         return Ok(());
                     }
-                    Delay::Jobs(_) if self.wait_for_drains(timing.poll).await? => return Ok(()),
+                    // If another machine has reported it idle, late lists do not show that yet.
+                    Delay::Jobs(_) if self.wait_for_drains(timing.poll).await? => {
+                        return self.sleep(timing.step_poll).await;
+                    }
                     Delay::Jobs(_) => return self.sleep(timing.poll / 3).await,
                     Delay::Autoscaling(_) | Delay::Creation(_) | Delay::HealthChecks(_) | Delay::Release(_) => {}
                 }
@@ -282,8 +289,7 @@ impl<'a, C: Cloud, S: Future<Output = ()>> Driver<'a, C, S> {
     }
 
     fn check_patience(&mut self, why: String) -> Result<(), Halt> {
-        let since = self.stalled_since.get_or_insert_with(Instant::now);
-        if since.elapsed() >= PATIENCE { Err(Halt::GaveUp(why)) } else { Ok(()) }
+        check_patience(&mut self.stalled_since, why)
     }
 
     /// Says something, unless the last message was recent and had the same topic.
@@ -293,6 +299,11 @@ impl<'a, C: Cloud, S: Future<Output = ()>> Driver<'a, C, S> {
             self.said = Some((topic.to_owned(), Instant::now()));
         }
     }
+}
+
+/// Gives up if an obstacle has lasted too long.
+fn check_patience(since: &mut Option<Instant>, why: String) -> Result<(), Halt> {
+    if since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE { Err(Halt::GaveUp(why)) } else { Ok(()) }
 }
 
 async fn unless_stopped<T>(stop: impl Future<Output = ()>, work: impl Future<Output = T>) -> Result<T, Halt> {

@@ -216,3 +216,24 @@ async fn of_two_new_droplets_with_one_name_the_advice_names_the_detached_one() {
     tokio::time::sleep(super::driver::MINUTE).await;
     bench.reports(&format!("dropscale attach {}", ids[3])).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn two_short_outages_do_not_end_a_long_wait_for_another_machine() {
+    use dropscale::simulator::{ApiError, ApiFault, World};
+
+    let bench = cluster(1, "");
+    let hold_lock = async {
+        for minute in 0..15 {
+            bench.by_hand("web-base", |world, id| {
+                let lock = format!("dropscale:claim:web:{}:00000000000000ff", world.now_ms() / 1000);
+                world.create_tag(&lock).and_then(|()| world.tag_droplet(&lock, id)).unwrap();
+                World::clear_injection(world);
+                if [1, 13].contains(&minute) {
+                    world.inject(|_| ApiFault::Error(ApiError::new(500, "no")));
+                }
+            });
+            tokio::time::sleep(super::driver::MINUTE).await;
+        }
+    };
+    tokio::join!(biased; hold_lock, bench.deploy("a")).1.succeeds();
+}
