@@ -6,12 +6,12 @@ use tokio::sync::{Notify, watch};
 
 use super::scale::{exit_code, outcome, reporter};
 use crate::cluster::{DropletId, Observation};
-use crate::next::{Goal, Obstacle};
+use crate::next::{Goal, Obstacle, allows_next};
 use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::{ApiController, Session};
 use crate::program::signals::{ABANDONED, Signals};
-use crate::scaling::{OperationKind, OperationState, Order, Outcome, Reporter};
+use crate::scaling::{CloneProgress, OperationKind, OperationState, Order, Outcome, Phase, Reporter};
 use crate::worker::{Driver, Evaluation, Halt};
 
 const STOPPED_CREATION: &str = "exited while DigitalOcean was still creating the clone";
@@ -56,6 +56,9 @@ impl<'a> Operator<'a> {
             if let Some(observation) = &self.observation
                 && !(has_continued && exit_code(&state) == Exit::Failed)
             {
+                if self.signals.was_received && state.clones.iter().any(|clone| exists(clone, observation)) {
+                    return Err(Failure::new(Exit::Failed, STOPPED_REMOVAL));
+                }
                 state.outcome = Some(sum_up_removal(first, &state, observation));
             }
         }
@@ -67,12 +70,12 @@ impl<'a> Operator<'a> {
         let stopped = "exited before the operation started";
         match self.pursue(&Goal::Request(order), Some(observation), stopped).await?.pop() {
             Some(state) if !state.kind.is_recovery() => Ok(state),
-            Some(recovery) => {
+            Some(recovery) if !allows_next(&recovery) => {
                 let text = outcome(&recovery);
                 let text = format!("cannot finish an earlier operation, so nothing else was started: {text}");
                 Err(Failure::new(exit_code(&recovery), text))
             }
-            None => Err(Failure::new(Exit::Failed, stopped)),
+            _ => Err(Failure::new(Exit::Failed, stopped)),
         }
     }
 
@@ -162,11 +165,17 @@ fn append(state: &mut OperationState, rest: OperationState) {
     (state.outcome, state.ended_at) = (rest.outcome, rest.ended_at);
 }
 
+/// Returns false for a deleted clone. After a signal, the observation can be older than the deletion.
+fn exists(clone: &CloneProgress, observation: &Observation) -> bool {
+    let is_done = clone.outcome.as_ref().is_some_and(Outcome::is_done);
+    let was_deleted = is_done && clone.phases.iter().any(|phase| phase.phase == Phase::Delete);
+    !was_deleted && clone.droplet.and_then(|id| observation.member(id)).is_some()
+}
+
 /// Sums up a removal that several operations have shared, also those of other machines.
 fn sum_up_removal(first: Option<Outcome>, state: &OperationState, observation: &Observation) -> Outcome {
     let describe = |is_there: bool, verb: &str| {
-        let clones =
-            state.clones.iter().filter(|it| it.droplet.and_then(|id| observation.member(id)).is_some() == is_there);
+        let clones = state.clones.iter().filter(|clone| exists(clone, observation) == is_there);
         let names: Vec<&str> = clones.filter_map(|clone| clone.name.as_deref()).collect();
         (!names.is_empty())
             .then(|| format!("{} {} {verb}", names.join(", "), if names.len() == 1 { "was" } else { "were" }))

@@ -2,10 +2,12 @@
 
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStderr, Command, Stdio};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use dropscale::simulator::{ApiError, ApiFault, SharedWorld};
+use dropscale::cluster::{Nonce, OperationTag};
+use dropscale::simulator::{ApiError, ApiFault, SharedWorld, World};
+use jiff::Timestamp;
 use serde_json::Value;
 
 use super::{program, quick_config, terminate};
@@ -116,4 +118,45 @@ fn api_errors_are_reported_while_a_clone_finishes_its_jobs() {
     std::fs::write(home.path().join("config.toml"), jobs::configuration(&settings)).unwrap();
     let down = Waiting::start(jobs::commands::program(home.path(), &api, &["down", "--yes"]));
     assert_reports_api_errors(down, &api);
+}
+
+/// Runs a command, and terminates it while it releases the lock after the deletion of a droplet.
+fn terminate_after_deletion(mut command: Command, api: &Api) -> (i32, Value) {
+    let ((releases, is_releasing), (resume, may_resume)) = (mpsc::channel(), mpsc::channel::<()>());
+    let mut has_deleted = false;
+    api.world.with(|world| {
+        world.inject(move |call| {
+            has_deleted |= call.method == "DELETE" && call.path.starts_with("/v2/droplets/");
+            if has_deleted && call.method == "DELETE" && call.path.starts_with("/v2/tags/dropscale:claim:") {
+                let _ = releases.send(());
+                let _ = may_resume.recv();
+            }
+            ApiFault::None
+        });
+    });
+    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut running = Waiting { errors: BufReader::new(child.stderr.take().unwrap()).lines(), child };
+    is_releasing.recv().unwrap();
+    terminate(&running.child);
+    running.expect("Stopping");
+    drop(resume);
+    running.finish()
+}
+
+#[test]
+fn a_signal_at_the_end_of_an_operation_leads_to_a_true_result() {
+    let (api, home) = (Api::new(2, 0.1), tempfile::tempdir().unwrap());
+    let settings = format!("{}\ntarget.cpu = 60\nclone.drain = 'true'", jobs::commands::QUICK);
+    std::fs::write(home.path().join("config.toml"), jobs::configuration(&settings)).unwrap();
+    let run = |line: &str| terminate_after_deletion(jobs::commands::program(home.path(), &api, &[line, "--yes"]), &api);
+    let (code, document) = run("down");
+    assert_eq!((code, document["msg"].as_str()), (0, Some("web002 was removed")), "{document}");
+
+    api.world.with(World::clear_injection);
+    let idle = OperationTag { at: Timestamp::now(), nonce: Nonce::new(1) }.draining();
+    api.tag("web001", &idle.replace("draining", "finishing"));
+    api.tag("web001", &idle);
+    let (code, document) = run("up");
+    assert_eq!((code, document["error"].as_str()), (1, Some("exited before the operation started")), "{document}");
+    assert_eq!(api.droplets(), ["base"]);
 }
