@@ -11,7 +11,7 @@ use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::{ApiController, Session};
 use crate::program::signals::{ABANDONED, Signals};
-use crate::scaling::{CloneProgress, OperationKind, OperationState, Order, Outcome, Phase, Reporter};
+use crate::scaling::{Change, CloneProgress, OperationKind, OperationState, Order, Outcome, Phase, Reporter};
 use crate::worker::{Driver, Evaluation, Halt};
 
 const STOPPED_CREATION: &str = "exited while DigitalOcean was still creating the clone";
@@ -77,6 +77,16 @@ impl<'a> Operator<'a> {
             }
             _ => Err(Failure::new(Exit::Failed, stopped)),
         }
+    }
+
+    /// Makes one attempt to finish what the last operation has left, and says its result.
+    pub async fn recover_once(&mut self) -> Result<(), Failure> {
+        let (goal, known) = (Goal::Request(Order::requested(Change::Recover)), self.observation.clone());
+        let recovery = self.pursue(&goal, known.as_ref(), ABANDONED).await?.pop();
+        if let Some(recovery) = recovery.filter(|it| !it.was_refused_at_start()) {
+            self.say(outcome(&recovery));
+        }
+        Ok(())
     }
 
     /// Waits for droplets that an operation has left to later ones, and adds those to it. Returns false if there were none here.

@@ -10,9 +10,10 @@ use crate::policy::Refusal;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
-use crate::program::signals::ABANDONED;
 use crate::scaling::{Change, RollingTask};
 use crate::ssh::{RemoteCommand, RemoteResult, SshError};
+
+const INTERRUPTED: &str = "interrupted";
 
 type Results = Arc<Mutex<std::collections::BTreeMap<DropletId, RemoteResult>>>;
 
@@ -76,12 +77,15 @@ impl<'a> RollingCommand<'a> {
     pub async fn run(&self) -> Result<(), Failure> {
         let mut operator = Operator::new(self.session.scaling_controller(), self.session, self.console)?;
         for batch in &self.batches {
-            if let Err(failure) = run_batch(batch, &mut operator).await {
-                let put_back = Goal::Finish(batch.droplets.clone());
-                let recoveries = operator.pursue(&put_back, None, ABANDONED).await?;
-                recoveries.iter().filter(|it| !it.was_refused_at_start()).for_each(|it| operator.say(outcome(it)));
-                return Err(failure);
-            }
+            let failure = match operator.pursue(&Goal::Roll(batch.clone()), None, INTERRUPTED).await?.pop() {
+                _ if operator.signals.was_received => INTERRUPTED.to_owned(),
+                Some(last) if exit_code(&last) != Exit::Done && !last.was_refused_at_start() => {
+                    outcome(&last).to_owned()
+                }
+                _ => continue,
+            };
+            operator.recover_once().await?;
+            return Err(Failure::new(Exit::Failed, failure));
         }
         Ok(())
     }
@@ -89,16 +93,5 @@ impl<'a> RollingCommand<'a> {
     /// Returns what the command did on a droplet, if it was started there.
     pub fn result(&self, id: DropletId) -> Option<RemoteResult> {
         self.results.lock().unwrap_or_else(PoisonError::into_inner).get(&id).cloned()
-    }
-}
-
-async fn run_batch(batch: &RollingTask, operator: &mut Operator<'_>) -> Result<(), Failure> {
-    let interrupted = "interrupted";
-    match operator.pursue(&Goal::Roll(batch.clone()), None, interrupted).await?.pop() {
-        _ if operator.signals.was_received => Err(Failure::new(Exit::Failed, interrupted)),
-        Some(last) if exit_code(&last) != Exit::Done && !last.was_refused_at_start() => {
-            Err(Failure::new(Exit::Failed, outcome(&last)))
-        }
-        _ => Ok(()),
     }
 }

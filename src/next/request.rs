@@ -20,7 +20,8 @@ pub fn allows_next(recovery: &OperationState) -> bool {
 pub(super) fn next(order: &Order, situation: Situation<'_>, attempts: &Attempts) -> Next {
     // Other limits and another version are the way out of a recovery that keeps failing.
     let is_way_out = [OperationKind::LIMIT, OperationKind::DEPLOY].contains(&order.kind());
-    let recovery = recover_first(situation.observation).filter(|_| attempts.operations.is_empty() && !is_way_out);
+    let comes_first = attempts.operations.is_empty() && !is_way_out && !order.kind().is_recovery();
+    let recovery = recover_first(situation.observation).filter(|_| comes_first);
     recovery.unwrap_or_else(|| Next::Do(order.clone().into()))
 }
 
