@@ -102,7 +102,8 @@ pub async fn run(
 /// Describes the rehearsal, or refuses like `up`.
 fn preview(evaluation: &Evaluation, measures_reads: bool, session: &Session, style: Style) -> Result<Preview, Failure> {
     let (observation, spec) = (&evaluation.observation, session.spec());
-    let mut plan = Change::Up(1).plan(observation, spec, &evaluation.policy, CONFIRMED)?;
+    let plan = Change::Up(1).plan(observation, spec, &evaluation.policy, CONFIRMED);
+    let mut plan = plan.map_err(|refusal| super::scale::refuse(refusal, evaluation))?;
     plan.requests
         .extend(observation.require_intake(spec).into_iter().flat_map(|intake| removal_requests("<clone>", intake)));
     let price =

@@ -151,7 +151,7 @@ pub async fn set_count(args: &ScaleArgs, session: &Session, console: Console) ->
         DropletCount::Fewer(count) => (current.saturating_sub(count), Some(Change::Down(Selection::Count(count)))),
     };
     if wanted > policy.max {
-        return Err(Refusal::AtMaximum { max: policy.max, off: 0 }.into());
+        return Err(refuse(Refusal::AtMaximum { max: policy.max, off: 0 }, &evaluation));
     }
     if wanted < policy.min {
         return Err(Refusal::AtMinimum { min: policy.min }.into());
@@ -190,12 +190,16 @@ pub fn ask(
     session: &Session,
     console: Console,
 ) -> Result<Option<Plan>, Failure> {
-    let plan = intent
-        .plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED)
-        .map_err(|refusal| Failure { message: Some(refusal.explain(&evaluation.observation)), ..refusal.into() })?;
+    let plan = intent.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED);
+    let plan = plan.map_err(|refusal| refuse(refusal, evaluation))?;
     let question = intent.kind().questions[usize::from(plan.droplet_count() > 1)];
     let is_confirmed = Preview::new(&plan, console.style).confirm(yes, question, Stream::Out, session, console)?;
     Ok(is_confirmed.then_some(plan))
+}
+
+/// Returns the failure for a refusal, with the droplets that are its cause.
+pub fn refuse(refusal: Refusal, evaluation: &Evaluation) -> Failure {
+    Failure { message: Some(refusal.explain(&evaluation.observation)), ..refusal.into() }
 }
 
 /// Runs a confirmed operation, and shows its result. If a limit has allowed only a part of it, that is a refusal.

@@ -146,7 +146,7 @@ fn workers_that_fill_the_maximum_are_named() {
         api.tag(clone, &draining.replace("draining", "finishing"));
     }
     let named = "web001, web002 take up room until they have finished their jobs";
-    for line in ["status", "auto", "auto --dry-run", "up --yes", "scale 3 --yes"] {
+    for line in ["status", "auto", "auto --dry-run", "up --yes", "scale 3 --yes", "scale +1", "doctor --rehearse"] {
         let output = program(home.path(), &api, &["-o", "text"]).args(line.split(' ')).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert!(text.contains(named), "{line}: {text}");
