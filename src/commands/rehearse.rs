@@ -59,6 +59,7 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;
+    let evaluation = controller.count_other_droplets(&evaluation).await;
     let preview = preview(&evaluation, api_report.is_some(), session, console.style)?;
     if !preview.confirm(yes, "Add it and remove it again?", Stream::Err, session, console)? {
         return Ok(Exit::Done);

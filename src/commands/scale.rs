@@ -173,10 +173,12 @@ async fn scale(
     change: &Change,
     yes: bool,
     evaluation: &Evaluation,
-    controller: ApiController,
+    mut controller: ApiController,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
+    let is_addition = change.kind() == OperationKind::UP;
+    let evaluation = &if is_addition { controller.count_other_droplets(evaluation).await } else { evaluation.clone() };
     let intent = change.clone().into();
     let Some(plan) = ask(&intent, yes, evaluation, session, console)? else { return Ok(Exit::Done) };
     execute(&intent, &plan, evaluation, controller, session, console).await

@@ -187,6 +187,13 @@ impl<C: Cloud> Controller<C> {
         })
     }
 
+    /// Adds the droplets outside the cluster to an evaluation, for an addition that a person requests. They count for the account's limit.
+    pub(crate) async fn count_other_droplets(&mut self, evaluation: &Evaluation) -> Evaluation {
+        let mut observation = (*evaluation.observation).clone();
+        Box::pin(self.observer.count_other_droplets(&mut observation)).await;
+        Evaluation { observation: Arc::new(observation), ..evaluation.clone() }
+    }
+
     /// Reads what the start of a release is checked against. Like [`Self::evaluate`], but without metrics.
     pub async fn read_for_release(&mut self) -> Result<Observation, CloudError> {
         let observation = Box::pin(self.observer.read_for_release()).await?;

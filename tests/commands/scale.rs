@@ -70,15 +70,15 @@ fn scale_adds_and_removes_clones_until_there_are_as_many_droplets() {
 
 #[test]
 fn scale_exits_with_3_if_it_stops_short_in_either_direction() {
-    let mut small = scenario(1, 0.25);
-    small.account.droplet_limit = 3;
+    let mut small = scenario(1, 0.05);
+    (small.account.droplet_limit, small.others.droplets) = (5, 2);
     let cloud = Api::of(&small);
     let (code, document, _) = quick(&cloud, &["scale", "4", "--yes"]);
-    assert_eq!((code, &document["success"], cloud.droplets().len()), (3, &json!(false), 3), "{document}");
-    assert!(document.to_string().contains("web002 is serving; the account's limit of 3 droplets"), "{document}");
+    assert_eq!((code, &document["success"], cloud.droplets().len()), (3, &json!(false), 3 + 2), "{document}");
+    assert!(document.to_string().contains("web002 is serving; the account's limit of 5 droplets"), "{document}");
     cloud.tag("web001", "dropscale:protect");
     let (code, document, _) = quick(&cloud, &["scale", "1", "--yes"]);
-    assert_eq!((code, cloud.droplets().len()), (3, 2), "{document}");
+    assert_eq!((code, cloud.droplets().len()), (3, 2 + 2), "{document}");
     assert!(document.to_string().contains("web002 was removed; no clone can be removed"), "{document}");
 }
 
