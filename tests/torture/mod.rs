@@ -44,7 +44,7 @@ fn try_seeds(first: u64, count: u64) {
     });
     println!("{sum:#?}");
     assert!(sum.faults > 0 && sum.deaths > 0 && sum.by_hand > 0 && sum.deleted > 0, "{sum:?}");
-    assert!(sum.released > 0 && sum.freed > 0 && sum.drained > 0, "{sum:?}");
+    assert!(sum.released > 0 && sum.freed > 0 && sum.drained > 0 && sum.rebooted > 0, "{sum:?}");
     assert!(sum.adopted > 0 && sum.restarted > 0, "{sum:?}");
 }
 

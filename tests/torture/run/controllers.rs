@@ -112,11 +112,11 @@ impl Living {
         Arc::new(cloud.with_caller(self.caller).with_hooks(Arc::new(self.run.workers.clone())))
     }
 
-    fn spec(&self) -> Arc<ClusterSpec> {
+    pub(super) fn spec(&self) -> Arc<ClusterSpec> {
         Arc::new(self.run.plan.spec.clone())
     }
 
-    fn policy(&self) -> Arc<Policy> {
+    pub(super) fn policy(&self) -> Arc<Policy> {
         Arc::new(lock(&self.run.checker).configured.clone())
     }
 

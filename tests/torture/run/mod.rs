@@ -1,7 +1,7 @@
 //! One run in virtual time, determined by its seed. `plan` chooses what happens, `chaos` lets requests fail and kills
 //! controllers, `controllers` runs dropscale, `old` imitates `scale.go`, `people` makes manual changes, `releases` asks for
-//! versions, and `checker` checks each step and the end. Every fifth seed has `workers` instead of a load balancer, and `jobs`
-//! keeps them busy.
+//! versions and `reboots` for reboots, and `checker` checks each step and the end. Every fifth seed has `workers` instead of a
+//! load balancer, and `jobs` keeps them busy.
 
 mod chaos;
 mod checker;
@@ -10,6 +10,7 @@ mod jobs;
 mod old;
 mod people;
 mod plan;
+mod reboots;
 pub mod recording;
 mod releases;
 pub mod workers;
@@ -79,6 +80,8 @@ pub struct Tally {
     pub rescued: u64,
     /// Workers that a person restarted while they drained.
     pub restarted: u64,
+    /// Reboots that dropscale started.
+    pub rebooted: u64,
     /// Workers that a release removed without a successor, because it had no room.
     pub made_room: u64,
     /// Requests for a version that ended with it in use.
@@ -106,6 +109,7 @@ impl Tally {
             adopted: self.adopted + other.adopted,
             rescued: self.rescued + other.rescued,
             restarted: self.restarted + other.restarted,
+            rebooted: self.rebooted + other.rebooted,
             made_room: self.made_room + other.made_room,
             released: self.released + other.released,
             freed: self.freed + other.freed,
@@ -175,8 +179,12 @@ impl RandomRun {
             let (listener, queue) = (Arc::clone(&checker), plan.has_jobs().then(|| Arc::clone(&workers.queue)));
             world.before_each_call(move |call, world| {
                 lock(&listener).before_call(call);
-                if let Some(queue) = &queue {
-                    lock(queue).before_call(call, world);
+                if let Some(mut queue) = queue.as_deref().map(lock) {
+                    // People or a reboot may have cured it.
+                    queue.frozen.retain(|id| world.droplet(*id).is_ok_and(|droplet| droplet.unhealthy));
+                    if !lock(&listener).is_of_reboot(call) {
+                        queue.before_call(call, world);
+                    }
                 }
             });
             let witness = Arc::clone(&checker);
@@ -193,6 +201,7 @@ impl RandomRun {
             tokio::spawn(self.clone().act(index));
         }
         tokio::spawn(self.clone().meddle());
+        tokio::spawn(self.clone().reboot_droplets());
         if self.plan.has_jobs() {
             tokio::spawn(self.clone().vary_jobs());
             tokio::spawn(self.clone().meddle_with_drains());

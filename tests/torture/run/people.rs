@@ -88,7 +88,6 @@ impl RandomRun {
             }
             10 => {
                 world.set_unhealthy(id, false);
-                lock(&self.workers.queue).frozen.retain(|frozen| *frozen != id);
                 "cure"
             }
             11 if rng.bool() => {

@@ -13,6 +13,9 @@ use tokio::time::{Instant, sleep_until};
 
 use super::lock;
 
+/// The actions after which a droplet takes jobs again.
+const BOOTS: [&str; 3] = ["power_on", "reboot", "power_cycle"];
+
 /// What tests change and check.
 #[derive(Default)]
 pub struct Queue {
@@ -73,9 +76,9 @@ impl Queue {
         }
     }
 
-    /// A droplet that was powered on takes jobs again.
+    /// A droplet that has booted takes jobs again.
     fn follow_boot(&mut self, id: u64, world: &World) {
-        let boots = world.all_actions().filter(|action| action.droplet == id && action.kind == "power_on");
+        let boots = world.all_actions().filter(|action| action.droplet == id && BOOTS.contains(&action.kind));
         let last = boots.filter_map(|action| action.completed_at_ms).filter(|at| *at <= world.now_ms()).max();
         if let Some(at) = last.filter(|at| self.started_at.get(&id) < Some(at)) {
             self.idle_at.remove(&id);

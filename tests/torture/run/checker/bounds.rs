@@ -15,11 +15,18 @@ impl Checker {
         self.replacements = 0;
     }
 
-    /// Records a change that excuses nothing, unless it changes the limits.
+    /// Records a change that excuses nothing, unless it changes the limits or erases the tags of a reboot.
     pub fn account_changed(&mut self, what: &str, world: &World) {
         self.step(now_of(world), &format!("people: {what}"));
         let had_extra = self.has_extra();
+        let before = std::mem::take(&mut self.droplets);
         self.droplets = self.look_at(world);
+        // Without its tags, nothing leads to a droplet that is out for a reboot.
+        for (id, _) in before.iter().filter(|(_, was)| was.is_rebooting()) {
+            if !self.droplets.get(id).is_some_and(Seen::is_rebooting) {
+                self.requested.insert(*id);
+            }
+        }
         if had_extra && !self.has_extra() {
             self.disturbed = now_of(world);
         }

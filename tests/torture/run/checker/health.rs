@@ -8,6 +8,7 @@ use jiff::Timestamp;
 
 use super::super::plan::ActorKind;
 use super::Checker;
+use super::reboots::acts_on;
 use super::seen::Seen;
 
 impl Checker {
@@ -20,8 +21,10 @@ impl Checker {
         // A draining clone serves until it leaves the load balancer. A worker takes no more jobs as soon as it is marked.
         let is_out = |d: &Seen| if self.has_jobs { d.has_operation() } else { d.is_pending() };
         let serves = |(id, d): &(&u64, &Seen)| d.attached && d.answers && !(is_out(d) && self.ours.contains(id));
-        let serving = |droplets: &BTreeMap<u64, Seen>| droplets.iter().filter(serves).count();
-        let (had, has) = (serving(before), serving(&self.droplets));
+        // The status of a droplet does not show that it reboots.
+        let stopped = acts_on(call).filter(|_| self.reboots.contains_key(&call.caller));
+        let had = before.iter().filter(serves).count();
+        let has = self.droplets.iter().filter(serves).filter(|(id, _)| Some(**id) != stopped).count();
         // A change that the load balancer rejects at first is retried.
         let is_calm = elapsed(self.disturbed, now) > self.grace + self.spec.timing.attach && self.is_health_known(now);
         (has < had && has < self.policy.min && is_calm)
@@ -30,7 +33,9 @@ impl Checker {
 
     /// A clone that left the load balancer must serve again if the others fail before it is shut down. A drained worker cannot.
     pub(super) fn check_shutdown(&self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) -> Option<String> {
-        let id: u64 = call.path.strip_prefix("/v2/droplets/")?.strip_suffix("/actions")?.parse().ok()?;
+        // A droplet that a person has taken out stays out after its reboot.
+        let is_out = |id: &u64| self.is_of_reboot(call) && !before.get(id).is_some_and(Seen::is_rebooting);
+        let id = acts_on(call).filter(|id| !is_out(id))?;
         let is_working = before.get(&id).is_some_and(|d| d.answers && d.status == "active");
         let is_alone = !self.in_rotation(before).any(|d| d.answers);
         (!self.has_jobs && is_working && is_alone && self.joined.contains(&id) && self.is_health_known(now))

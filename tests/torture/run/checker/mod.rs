@@ -6,6 +6,7 @@ mod health;
 mod jobs;
 mod locks;
 mod ownership;
+mod reboots;
 mod report;
 mod seen;
 mod settled;
@@ -17,6 +18,7 @@ use dropscale::cluster::{ClusterSpec, Lock, elapsed};
 use dropscale::policy::Policy;
 use dropscale::simulator::{Call, World};
 use jiff::Timestamp;
+use reboots::Reboot;
 use seen::{Seen, is_check_tag, now_of};
 
 use super::Tally;
@@ -67,6 +69,8 @@ pub struct Checker {
     asked: BTreeSet<(u64, String)>,
     /// The last worker that a release has removed to make room.
     made_room: Option<u64>,
+    /// The reboot that each caller was asked for.
+    reboots: BTreeMap<u32, Reboot>,
     broken: Option<String>,
     steps: VecDeque<String>,
     pub(super) tally: Tally,
@@ -98,6 +102,7 @@ impl Checker {
             is_check_broken: false,
             asked: BTreeSet::new(),
             made_room: None,
+            reboots: BTreeMap::new(),
             broken: None,
             steps: VecDeque::new(),
             tally: Tally::default(),
@@ -168,6 +173,9 @@ impl Checker {
             }
             return;
         }
+        if let Some(fault) = self.check_action(call, world) {
+            self.fault(now, &fault);
+        }
         self.check(call, &before, now);
     }
 
@@ -198,6 +206,7 @@ impl Checker {
         faults.extend(self.check_mass_failure(call, before, now));
         faults.extend(self.check_shutdown(call, before, now));
         faults.extend(self.check_room(call, before, now));
+        faults.extend(self.check_reboot_removes_nothing(call, before));
         faults.extend(self.check_unlock(call));
         if self.is_operation(call, before) {
             faults.extend(self.check_claim(call.caller, now));

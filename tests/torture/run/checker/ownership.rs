@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::super::controllers::caller_of;
 use super::super::plan::BALANCER_TAG;
 use super::Checker;
-use super::seen::{Seen, is_check_tag, is_finishing_tag, is_operation_tag, now_of};
+use super::seen::{Seen, is_check_tag, is_finishing_tag, is_operation_tag, is_reboot_tag, now_of};
 
 impl Checker {
     /// Records the droplets that `adopt` has just given the ownership tag.
@@ -87,6 +87,7 @@ impl Checker {
         let is_base = is.name == self.spec.base_droplet;
         let is_clone = self.ours.contains(&id) && !is_base;
         let is_requested = self.requested.contains(&id);
+        let is_rebooting = was.is_rebooting() && is.is_rebooting();
         let is_allowed = |tag: &str| match (is_base, is_clone) {
             // Deleted everywhere when the release needs it no longer.
             _ if parse_replaces(tag).is_some() => was.tags.contains(tag),
@@ -94,6 +95,12 @@ impl Checker {
             // The drain command runs without the lock, and can fail long after a person has kept the worker.
             _ if tag == "dropscale-drain-failed" => (is_clone && is.is_finishing()) || self.touched.contains_key(&id),
             _ if is_requested && [PROTECT_TAG, DETACHED_TAG, BALANCER_TAG, "dropscale-retired"].contains(&tag) => true,
+            _ if is_reboot_tag(tag) => {
+                self.was_asked_to_reboot(id) && (is_base || is_clone || self.touched.contains_key(&id))
+            }
+            _ if is_rebooting && tag == BALANCER_TAG => true,
+            // It gets back what the reboot took, even if a person has disowned it meanwhile.
+            _ if is_rebooting && *tag == self.spec.tag && is.tags.contains(tag) => true,
             (true, _) => is_for_base(tag),
             // A clone is protected while it is left to DigitalOcean.
             (_, true) if tag == PROTECT_TAG && is.tags.contains(tag) => is.is_pending(),
@@ -106,7 +113,7 @@ impl Checker {
         if let Some(tag) = changed.find(|tag| !is_allowed(tag)) {
             return Some(format!("{} (droplet {id}) got or lost the tag {tag}", is.name));
         }
-        let is_in_operation = is_requested || (is_clone && (was.has_operation() || is.has_operation()));
+        let is_in_operation = is_requested || is_rebooting || (is_clone && (was.has_operation() || is.has_operation()));
         // A load balancer that selects by a tag gains and loses members when they boot and stop.
         (was.attached != is.attached && was.status == is.status && !is_in_operation)
             .then(|| format!("{} (droplet {id}) joined or left the load balancer outside an operation", is.name))

@@ -37,6 +37,10 @@ impl Seen {
         self.tags.iter().any(|tag| is_finishing_tag(tag))
     }
 
+    pub fn is_rebooting(&self) -> bool {
+        self.tags.iter().any(|tag| is_reboot_tag(tag))
+    }
+
     pub fn is_left_to_cloud(&self) -> bool {
         self.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some())
     }
@@ -53,6 +57,10 @@ pub(super) fn is_operation_tag(tag: &str) -> bool {
 
 pub(super) fn is_finishing_tag(tag: &str) -> bool {
     tag.starts_with("dropscale:finishing:")
+}
+
+pub(super) fn is_reboot_tag(tag: &str) -> bool {
+    ["dropscale-rebooting", "dropscale-rolling"].contains(&tag)
 }
 
 pub(super) fn is_check_tag(tag: &str) -> bool {

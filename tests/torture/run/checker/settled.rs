@@ -25,6 +25,7 @@ impl Checker {
         for (id, seen) in ours.filter(|(_, seen)| !is_being_created(seen)) {
             self.check_clone(*id, seen).map_err(|why| format!("{} (droplet {id}) {why}: {seen:?}", seen.name))?;
         }
+        self.check_reboots_ended()?;
         self.check_count(world)?;
         let is_used = |tag: &str| self.droplets.values().any(|d| d.tags.contains(tag));
         let is_stray = |tag: &str| {
