@@ -241,11 +241,11 @@ impl Observation {
         MassFailure::find(self.members.iter(), self.load_balancer.as_ref())
     }
 
-    /// Returns true if most workers fail `clone.check`, and the last new clone has failed it, too. More clones would not pass it either, so
+    /// Returns true if all workers fail `clone.check`, and the last new clone has failed it, too. More clones would not pass it either, so
     /// the failing ones count as present. The backoff tells every machine about that clone.
     pub(crate) fn is_check_suspect(&self) -> bool {
         let has_failed = self.backoffs.last().is_some_and(|backoff| backoff.class == FailureClass::Health);
-        self.load_balancer.is_none() && has_failed && self.mass_failure().is_some()
+        self.load_balancer.is_none() && has_failed && self.mass_failure().is_some_and(|all| all.failing == all.checked)
     }
 
     /// Like [`Self::mass_failure`], now or as soon as this droplet is gone.

@@ -252,7 +252,7 @@ impl FindingGroup<'_> {
             FindingKind::NotDrained(_) => self
                 .with_command(&format!("check the command and the jobs, or give the jobs up by powering {them} off")),
             FindingKind::MassFailure(_) if self.0[0].command.is_none() => {
-                "correct `clone.check`, or the droplets. Once a new clone has failed too, only a metric adds more"
+                "correct `clone.check`, or the droplets. If all fail, a new clone included, only a metric adds more"
                     .to_owned()
             }
             FindingKind::MassFailure(_) => "correct the load balancer's settings, or the servers".to_owned(),

@@ -70,8 +70,7 @@ impl<C: Cloud> Observer<C> {
     /// Adds the metrics whose last reading has succeeded. The others are unknown at once, whatever was known before.
     pub(super) fn fill_in_own_metrics(&self, observation: &mut Observation) {
         // The length of a queue is known even if no worker passes its check.
-        let suspects =
-            observation.mass_failure().filter(|all| all.failing == all.checked && observation.is_check_suspect());
+        let suspects = observation.mass_failure().filter(|_| observation.is_check_suspect());
         let serving = suspects.map_or_else(|| observation.serving().count(), |all| all.checked) as f64;
         for OwnReader { metric, last, gap_until, .. } in &self.own {
             let Some((at, result)) = last else { continue };

@@ -69,7 +69,7 @@ async fn after_a_new_clone_has_failed_like_the_others_only_a_known_metric_adds_m
             bench.autoscale(&mut controller, MINUTE).await;
         }
         assert_eq!((bench.count(), bench.creates()), (3, 1), "{backlog}");
-        bench.reports("Once a new clone has failed too, only a metric adds more").await;
+        bench.reports("If all fail, a new clone included, only a metric adds more").await;
         bench.set_backlog("40");
         bench.autoscale(&mut controller, MINUTE * 60).await;
         assert_eq!((bench.count(), bench.creates()), (5, 3), "{backlog}");
@@ -86,4 +86,18 @@ async fn failing_workers_are_made_up_for_again_once_the_check_has_passed() {
         bench.autoscale(&mut controller, MINUTE * 60).await;
         assert_eq!(bench.creates(), creates);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_droplet_that_passes_is_enough_to_make_up_for_the_others() {
+    let bench = workers(1, &format!("{BACKLOG}\nmin = 2"));
+    let mut controller = bench.controller();
+    bench.set_backlog("0");
+    bench.queue().broken = vec!["check"];
+    bench.autoscale(&mut controller, MINUTE * 30).await;
+    bench.queue().broken.clear();
+    for name in bench.names() {
+        bench.by_hand(&name, |world, id| world.set_unhealthy(id, true));
+    }
+    assert_eq!(bench.autoscale(&mut controller, MINUTE * 60).await.decision.serving, 2);
 }
