@@ -71,9 +71,14 @@ impl Checker {
         let is_bad = |d: &Seen| Some(d.image) == bad && d.tags.contains(&self.spec.ownership_tag());
         // A rejected droplet that has replaced none yet may always leave again.
         let is_additional = |d: &Seen| is_bad(d) && d.tags.iter().any(|tag| parse_replaces(tag).is_some());
+        // So may a failing new worker whose predecessor is still there.
+        let has_predecessor = |tag: &String| parse_replaces(tag).is_some_and(|(old, _)| before.contains_key(&old.0));
+        let marked = self.find_marked(before).and_then(|id| before.get(&id));
+        let is_discarded = marked.is_some_and(|d| !d.answers && d.tags.iter().any(has_predecessor));
         let others = || checked.iter().filter(|d| !is_bad(d));
-        let is_explained =
-            before.values().any(is_additional) || others().filter(|d| !d.answers).count() * 2 <= others().count();
+        let is_explained = is_discarded
+            || before.values().any(is_additional)
+            || others().filter(|d| !d.answers).count() * 2 <= others().count();
         (failing * 2 > checked.len() && !is_explained && self.is_health_known(now))
             .then(|| format!("a removal starts while {failing} of {} droplets fail", checked.len()))
     }

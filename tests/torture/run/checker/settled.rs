@@ -1,6 +1,6 @@
 //! The expected final state: nothing is unfinished, no operation tag remains, and every clone serves unless a person changed it.
 
-use dropscale::cluster::{OperationTag, PROTECT_TAG, Release};
+use dropscale::cluster::{OperationTag, PROTECT_TAG, Release, Version};
 use dropscale::simulator::World;
 
 use super::super::releases::SIZES;
@@ -51,11 +51,14 @@ impl Checker {
         Ok(())
     }
 
+    fn version_in_use(&self) -> Option<Version> {
+        let tags = self.droplets.values().flat_map(|seen| &seen.tags);
+        tags.filter_map(|tag| Release::parse(&self.spec.clone_prefix, tag)).max().map(|release| release.in_use)
+    }
+
     /// Returns true if the account, the spending limit and the snapshot in use allow another clone.
     fn can_add(&self, world: &World) -> bool {
-        let tags = self.droplets.values().flat_map(|seen| &seen.tags);
-        let in_use =
-            tags.filter_map(|tag| Release::parse(&self.spec.clone_prefix, tag)).max().map(|release| release.in_use);
+        let in_use = self.version_in_use();
         let has_image = world
             .images()
             .iter()
@@ -74,7 +77,10 @@ impl Checker {
         let clones = self.droplets.iter().filter(|(id, d)| self.ours.contains(id) && !is_base(d)).map(|(_, d)| d);
         // A clone without the cluster's tag may still be behind a load balancer that selects by another one.
         let clones: Vec<&Seen> = clones.filter(|d| d.is_in_rotation(true) && d.tags.contains(&self.spec.tag)).collect();
-        let is_removable = clones.iter().any(|d| !d.tags.contains(PROTECT_TAG));
+        // After a release, autoscaling keeps the only clone that runs its version.
+        let is_current = |d: &Seen| d.answers && self.version_in_use().is_some_and(|version| version.image == d.image);
+        let is_last = |d: &Seen| is_current(d) && clones.iter().filter(|other| is_current(other)).count() == 1;
+        let is_removable = clones.iter().any(|d| !d.tags.contains(PROTECT_TAG) && !is_last(d));
         if clones.len() + 1 > max && is_removable && serving > min {
             return Err(format!("there are {} clones, more than the maximum: {:?}", clones.len(), describe()));
         }
