@@ -288,6 +288,16 @@ async fn a_duplicate_created_by_one_request_is_removed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_clone_that_appears_after_minutes_does_not_disappear_in_a_late_response() {
+    for (seed, seconds) in (0..20).zip([75, 90].into_iter().cycle()) {
+        let late = format!("consistency = {{ droplet_found_after = '{seconds}s', lag = '60s', late_share = 0.5 }}");
+        let bench = Bench::seeded(&format!("{FAST}\n{late}\nboot = {{ time = '3m', jitter = 0.0 }}"), seed);
+        let up = bench.up().await;
+        assert!(matches!(up.outcome, Some(Outcome::Done(_))), "seed {seed}: {:?}", up.outcome);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_clone_that_returns_to_the_cluster_while_another_drains_stays() {
     let by_tag = "load_balancer = { tag = \"web\", healthy_after = \"3s\" }\ncluster = { clones = 2 }";
     let mut bench = Bench::new(by_tag);

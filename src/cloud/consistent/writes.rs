@@ -215,6 +215,10 @@ impl Writes {
         if std::mem::take(&mut visibility.misses) > 0 {
             self.lag = Some(visibility.lag.max(age / 2));
             self.is_uneven |= visibility.has_regressed;
+            // A new droplet can take minutes to appear, and late responses lack it from then on.
+            if matches!(write.fact, Fact::Droplet { exists: true, .. }) && !write.was_shown {
+                write.at = Some(now);
+            }
         }
         visibility.first_shown.get_or_insert(now);
         write.was_shown = true;
