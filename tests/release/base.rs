@@ -21,6 +21,18 @@ async fn a_clone_stays_while_the_base_droplet_serves_another_version() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_second_clone_stays_for_the_version_if_one_is_protected() {
+    let mut bench = cluster(0, "");
+    bench.deploy("built").await.succeeds();
+    bench.up().await;
+    let tag = dropscale::cluster::PROTECT_TAG;
+    bench.by_hand("web002", |world, id| world.create_tag(tag).and_then(|()| world.tag_droplet(tag, id))).unwrap();
+    bench.configure().scale_down = [(Metric::Load, 40.0)].into();
+    bench.serve_for(MINUTE * 20).await;
+    assert_eq!(bench.names(), ["web002"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_version_that_nothing_serves_is_reported_and_repaired() {
     let mut bench = cluster(0, "");
     bench.deploy("built").await.succeeds();

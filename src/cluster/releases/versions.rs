@@ -138,6 +138,7 @@ impl Observation {
     pub(crate) fn kept_clone(&self, spec: &ClusterSpec) -> Option<DropletId> {
         self.outdated_base()?;
         let is_current = |member: &&Member| member.role == Role::Clone && !self.is_outdated(member, spec);
-        self.serving().find(is_current).map(|clone| clone.droplet.id)
+        // A protected one stays anyway.
+        self.serving().filter(is_current).min_by_key(|clone| !clone.droplet.is_protected(spec)).map(|it| it.droplet.id)
     }
 }
