@@ -9,8 +9,8 @@ use jiff::Timestamp;
 
 use super::{
     Absence, Backoff, ClusterSpec, Cost, Droplet, DropletId, FailureClass, Firewall, Health, Image, LoadBalancer,
-    LoadSample, Lock, LostTags, Marker, MassFailure, Member, Metric, Pause, Presence, Price, Problem, Reading, Release,
-    ReleaseRecord, Role, Series, Size, Stage, TemporaryLimits, Timing, Trial, elapsed,
+    LoadSample, Lock, LostTags, Marker, MassFailure, Member, Metric, Pause, Presence, Price, Problem, REBOOTING_TAG,
+    Reading, Release, ReleaseRecord, Role, Series, Size, Stage, TemporaryLimits, Timing, Trial, elapsed,
 };
 
 /// How many droplets DigitalOcean creates for an account at the same time.
@@ -287,8 +287,9 @@ impl Observation {
     /// of a release and its predecessor stay until the release removes one of them.
     pub fn removable(&self, spec: &ClusterSpec, is_requested: bool) -> impl Iterator<Item = &Member> {
         let is_removable = move |m: &&Member| match m.stage() {
-            // It may fail its check only because it is rebooting.
-            Stage::InService => is_requested || !m.is_rolling(),
+            // It would be chosen first, only because it does not serve during its reboot.
+            _ if m.droplet.has_tag(REBOOTING_TAG) => false,
+            Stage::InService => true,
             Stage::Off => is_requested,
             stage @ Stage::Out(_) => is_requested && stage.is_detached(),
             Stage::Creating | Stage::Joining | Stage::Finishing | Stage::Leaving | Stage::Abandoned => false,

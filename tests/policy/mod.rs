@@ -218,11 +218,13 @@ fn a_clone_that_is_off_can_be_removed_at_the_minimum() {
 }
 
 #[test]
-fn autoscaling_does_not_choose_a_clone_that_is_rebooting() {
+fn scaling_down_does_not_choose_a_clone_that_is_rebooting() {
     let mut seen = loads(&[0.1; 3]);
     seen.members[2].droplet.tags.push("dropscale-rebooting".to_owned());
     seen.members[2].health = Health::Unhealthy;
-    assert_eq!(seen.next_to_remove(&spec(), false).map(|clone| clone.droplet.id), Some(DropletId(1)));
+    for is_requested in [false, true] {
+        assert_eq!(seen.next_to_remove(&spec(), is_requested).map(|clone| clone.droplet.id), Some(DropletId(1)));
+    }
 }
 
 #[test]
