@@ -264,12 +264,12 @@ impl FetchSchedule {
             };
             jobs.extend(due.forecast_windows().filter_map(window));
         }
-        let in_rotation = observation.members.iter().filter(|m| m.is_in_rotation());
+        let in_rotation = observation.members.iter().filter(|m| m.is_in_rotation() && !m.is_rolling());
         let serving: Vec<DropletId> = in_rotation.map(|m| m.droplet.id).collect();
         let due = Due { range: selection.health_range, ..*due };
         for span in Span::ALL {
             let fetched_at = self.fetched_at.get(&FetchKey::Health(span)).copied();
-            // A droplet that has just joined was not in the last response.
+            // A droplet that has just joined or rebooted has newer results than the last response.
             let is_new = span == Span::Recent && serving != self.checked;
             let window = due.window(span, fetched_at, 1).or_else(|| is_new.then(|| due.recent(fetched_at)));
             jobs.extend(window.map(|window| {

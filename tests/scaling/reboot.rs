@@ -416,3 +416,23 @@ async fn a_droplet_that_4f3f7fc_has_put_back_and_then_detached_stays_out() {
     bench.serve_for(MINUTE * 7).await;
     assert_eq!(bench.droplets(), before);
 }
+
+#[tokio::test(start_paused = true)]
+async fn those_who_watch_see_the_droplet_healthy_as_soon_as_the_reboot_has_ended() {
+    for delay in (0..10).map(Duration::from_secs) {
+        let bench = cluster(1, "boot.ready_after = '40s'");
+        let mut controller = bench.controller();
+        let watch = async {
+            sleep(delay).await;
+            loop {
+                controller.evaluate().await.unwrap();
+                sleep(Duration::from_secs(2)).await;
+            }
+        };
+        tokio::select! {
+            operation = bench.reboot("web001", Graceful) => assert!(text(&operation).ends_with(REBOOTED)),
+            _ = watch => {}
+        }
+        assert_eq!(controller.evaluate().await.unwrap().decision.serving, 2, "{delay:?}");
+    }
+}
