@@ -47,8 +47,12 @@ impl RandomRun {
             sleep(Duration::from_secs(120)).await;
             let mut machine = helper.controller(Arc::clone(&nonces));
             let Ok(seen) = machine.read_for_release().await else { continue };
-            // Like `status`, which knows only this cluster and the configuration of the other machines.
-            let shown = Observation { other_droplets: None, ..seen.clone() };
+            // Like `status`, which knows the configuration of the other machines, and other droplets only if the cluster has to grow.
+            let total = seen.count() + seen.other_droplets.unwrap_or_default();
+            let is_full = seen.releasing.is_some() && seen.droplet_limit.is_some_and(|limit| total as u64 >= limit);
+            let status = if is_full { Box::pin(machine.evaluate()).await.ok() } else { None };
+            let other_droplets = status.and_then(|status| status.observation.other_droplets);
+            let shown = Observation { other_droplets, ..seen.clone() };
             let policy = self.plan.policy.in_force(&seen);
             let progress = ReleaseProgress::new(&shown, &self.plan.spec, &policy);
             lock(&self.checker).note(&self.clock, &progress.text);
