@@ -436,3 +436,21 @@ async fn those_who_watch_see_the_droplet_healthy_as_soon_as_the_reboot_has_ended
         assert_eq!(controller.evaluate().await.unwrap().decision.serving, 2, "{delay:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn recovery_tries_again_to_attach_a_droplet_that_is_on() {
+    let bench = cluster(1, "");
+    let before = bench.droplets();
+    bench.kill_reboot(Phase::Drain).await;
+    sleep(MINUTE * 6).await;
+    bench.world.with(|world| {
+        world.inject(|call| match (call.method, call.path.starts_with("/v2/load_balancers/")) {
+            ("POST", true) => ApiFault::Error(ApiError::unprocessable("no")),
+            _ => ApiFault::None,
+        });
+    });
+    assert_failed(&bench.run(Change::Recover).await, "dropscale doctor --fix");
+    bench.world.with(World::clear_injection);
+    bench.serve_for(MINUTE * 10).await;
+    assert_eq!(bench.droplets(), before);
+}

@@ -24,7 +24,7 @@ const LEFT_ALONE: Achievement = Achievement::new([
 pub enum Comeback {
     /// It may have booted, so it has to pass the health check again. Then this is achieved.
     Booted(Achievement),
-    /// Like `Booted`, after an earlier attempt. If it cannot return now, it is left to a person: recovery would hold up all scaling.
+    /// Like `Booted`, after an earlier attempt. If it cannot be powered on now, it is left to a person: recovery would hold up all scaling.
     Recovered,
     /// The reboot was cancelled or has failed. A droplet that hangs would only delay that news.
     Unchanged,
@@ -44,11 +44,11 @@ pub async fn take_out(
 pub async fn bring_back(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, comeback: Comeback) -> DropletResult {
     let result = match rejoin(work, droplet, comeback).await {
         // A late response may have hidden that it is off.
-        Err(stop @ Stop::Failed { class: FailureClass::Health, .. }) if !may_be_off(work, droplet.id).await => {
+        Err(stop @ Stop::Failed { class: FailureClass::Health, .. }) if is_off(work, droplet.id).await == Ok(false) => {
             Err(stop)
         }
-        Err(stop @ Stop::Failed { class: FailureClass::Boot | FailureClass::Attach | FailureClass::Refused, .. })
-            if matches!(comeback, Comeback::Recovered) =>
+        Err(stop @ Stop::Failed { class: FailureClass::Boot | FailureClass::Refused, .. })
+            if matches!(comeback, Comeback::Recovered) && is_off(work, droplet.id).await == Ok(true) =>
         {
             Err(stop.and(&format!("{} stays out of service", droplet.name)))
         }
@@ -85,8 +85,8 @@ async fn rejoin(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, comeback:
     Ok(Done::new(name, what).and(form.check_anew(work, &droplet, &observation).await?))
 }
 
-async fn may_be_off(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> bool {
-    work.read_droplet(id).await.map_or(true, |droplet| droplet.is_some_and(|droplet| droplet.is_off()))
+async fn is_off(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> Result<bool, Stop> {
+    Ok(work.read_droplet(id).await?.is_some_and(|droplet| droplet.is_off()))
 }
 
 async fn remove_tags(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> Result<(), Stop> {
