@@ -339,3 +339,23 @@ async fn a_failing_clone_without_the_clusters_tag_counts_towards_a_mass_failure(
     let failure = bench.observer(&bench.cloud(1)).read_with_health().await.unwrap().mass_failure();
     assert_eq!(failure.map(|it| (it.failing, it.checked)), Some((2, 3)));
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_last_clone_that_could_serve_stays_if_its_actions_cannot_be_read() {
+    let bench = Bench::new("metrics = { step = '10s', lag = '1s' }\nload_balancer.tag = 'web'");
+    bench.by_hand("web001", |world, id| {
+        let tag = pending(1000).draining();
+        world.create_tag(&tag).and_then(|()| world.tag_droplet(&tag, id)).unwrap();
+        world.untag_droplet("web", id).unwrap();
+    });
+    bench.by_hand("web-base", |world, id| {
+        world.set_unhealthy(id, true);
+        world.inject(|call| match (call.method, call.path.contains("/actions")) {
+            ("GET", true) => ApiFault::Error(ApiError::new(500, "no")),
+            _ => ApiFault::None,
+        });
+    });
+    sleep(Duration::from_secs(60)).await;
+    bench.run(Change::Recover).await;
+    assert_eq!(bench.clones().iter().map(|clone| clone.status).collect::<Vec<_>>(), ["active"]);
+}

@@ -36,7 +36,7 @@ pub async fn shut_down(removal: &Removal<'_, impl Cloud>) -> Result<(), Stop> {
     let Removal { work, clone, .. } = *removal;
     work.check_lock().await?;
     work.enter(Phase::Shutdown);
-    if !was_shut_down(removal).await {
+    if !was_shut_down(removal).await.unwrap_or(true) {
         match work.run.cloud.shut_down(clone.id).await {
             Ok(_) => {}
             Err(error) if error.is_not_found() => return Ok(()),
@@ -59,13 +59,13 @@ pub async fn shut_down(removal: &Removal<'_, impl Cloud>) -> Result<(), Stop> {
 }
 
 /// Returns true if an interrupted operation may have requested the shutdown. A second request would block the deletion again.
-pub async fn was_shut_down(removal: &Removal<'_, impl Cloud>) -> bool {
+pub async fn was_shut_down(removal: &Removal<'_, impl Cloud>) -> Result<bool, CloudError> {
     let Removal { work, clone, terms, .. } = *removal;
     if !terms.is_resumed {
-        return false;
+        return Ok(false);
     }
     let is_shutdown = |action: &DropletAction| action.kind == "shutdown" && action.started_at >= clone.since;
-    work.run.cloud.actions(clone.id).await.map_or(true, |actions| actions.iter().any(is_shutdown))
+    Ok(work.run.cloud.actions(clone.id).await?.iter().any(is_shutdown))
 }
 
 /// Deletes a clone that has left this load balancer, and waits until it is gone. Load balancer and droplet are read

@@ -53,7 +53,7 @@ impl<C: Cloud> Removal<'_, C> {
             return Ok(());
         }
         let observation = self.work.read_cluster().await?;
-        if observation.serving().next().is_none() && !deletion::was_shut_down(self).await {
+        if observation.serving().next().is_none() && !deletion::was_shut_down(self).await? {
             return Err(Refusal::AtMinimum { min: self.work.run.policy.in_force(&observation).min }.into());
         }
         Ok(())
