@@ -8,7 +8,7 @@ use clap::Parser;
 use dropscale::cluster::{Lock, Observation, Pause, TemporaryLimits};
 use dropscale::commands::{Cli, CliCommand};
 use dropscale::findings::{FindingKind, ReleaseFinding, findings};
-use dropscale::policy::Refusal;
+use dropscale::policy::{NotReleased, Refusal};
 use dropscale::release::{Blockage, NextStep, ReleaseProgress};
 use dropscale::scaling::{Change, Deployment, Operation, Selection};
 use dropscale::simulator::{Flaw, SimulatedCloud, World};
@@ -23,6 +23,9 @@ pub const HELPER: u32 = 950_000;
 
 /// The caller who releases a version before the faults start.
 pub const FIRST: u32 = 960_000;
+
+/// How often a version whose clones keep failing is tried again, before the advice to release another one is followed.
+const MAX_RETRIES: usize = 8;
 
 /// Sizes with their prices. The last one is mistyped.
 pub const SIZES: [(&str, u32); 4] = [("s-1vcpu-1gb", 6), ("s-1vcpu-2gb", 12), ("s-4vcpu-8gb", 48), ("s-1vcpu-1g", 0)];
@@ -42,7 +45,7 @@ impl RandomRun {
 
     pub(super) async fn follow_advice(self) {
         let mut helper = self.life(self.plan.next, HELPER);
-        let nonces = helper.nonces();
+        let (nonces, mut retries) = (helper.nonces(), 0);
         while self.plan.has_releases() {
             sleep(Duration::from_secs(120)).await;
             let mut machine = helper.controller(Arc::clone(&nonces));
@@ -58,7 +61,14 @@ impl RandomRun {
             lock(&self.checker).note(&self.clock, &progress.text);
             if let NextStep::Blocked(blockage) = progress.step {
                 lock(&self.checker).tally.freed += 1;
-                Box::pin(helper.free(&blockage, &seen, &mut machine)).await;
+                let has_given_up = matches!(blockage.refusal, Refusal::NotReleased(NotReleased::GaveUp { .. }));
+                retries += usize::from(has_given_up);
+                if has_given_up && retries > MAX_RETRIES {
+                    let other = self.world.with(|world| world.add_snapshot("other", Flaw::None));
+                    Box::pin(helper.command(&format!("dropscale deploy {other}"), &seen, &mut machine)).await;
+                } else {
+                    Box::pin(helper.free(&blockage, &seen, &mut machine)).await;
+                }
             }
             for finding in findings(&shown, &self.plan.spec, &policy) {
                 if let FindingKind::Release(ReleaseFinding::ClonesFail { command, .. }) = finding.kind {
