@@ -8,6 +8,7 @@ use clap::Parser;
 use dropscale::cluster::{Lock, Observation, Pause, TemporaryLimits};
 use dropscale::commands::{Cli, CliCommand};
 use dropscale::findings::{FindingKind, ReleaseFinding, findings};
+use dropscale::observe::find_image;
 use dropscale::policy::{NotReleased, Refusal};
 use dropscale::release::{Blockage, NextStep, ReleaseProgress};
 use dropscale::scaling::{Change, Deployment, Operation, Selection};
@@ -223,7 +224,14 @@ impl Living {
                 let name = name
                     .clone()
                     .unwrap_or_else(|| world.with(|world| world.add_snapshot("fresh", Flaw::None)).to_string());
-                let image = dropscale::observe::find_image(&*self.cloud(), &name).await.ok()?.ok()?;
+                let cloud = self.cloud();
+                let mut image = find_image(&*cloud, &name).await.ok()?;
+                // The real command waits until a late API shows its snapshot.
+                if image.is_err() && self.caller == HELPER {
+                    sleep(plan.spec.timing.attach).await;
+                    image = find_image(&*cloud, &name).await.ok()?;
+                }
+                let image = image.ok()?;
                 let deployment = Deployment::of(&image, args.size.as_deref(), seen, &plan.spec).ok()?;
                 Deployment { is_fresh: args.snapshot.is_none(), ..deployment }
             }
