@@ -68,7 +68,7 @@ impl Stage {
         }
     }
 
-    /// Returns true if its removal has begun.
+    /// Returns true if its removal has started.
     pub(crate) fn is_going(self) -> bool {
         match self {
             Self::Finishing | Self::Leaving | Self::Abandoned => true,

@@ -1,4 +1,4 @@
-//! What released versions of the library offered, and the program no longer uses.
+//! Functions that exist only for programs written against a released version of the library.
 
 use crate::cluster::ClusterSpec;
 use crate::next::{Attempts, Goal, Next, due_order, next, release_order};

@@ -316,7 +316,7 @@ impl Refusal {
         )
     }
 
-    /// Returns true if it ends by itself.
+    /// Returns true if waiting is enough.
     pub(crate) fn is_temporary(&self) -> bool {
         matches!(
             self,

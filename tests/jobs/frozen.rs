@@ -7,7 +7,7 @@ use super::{BACKLOG, workers};
 use crate::release::driver::MINUTE;
 use crate::scaling::bench::Bench;
 
-/// Four clones with short jobs, of which `web002` is frozen.
+/// Four clones with short jobs. `web002` is frozen.
 fn with_frozen_worker(settings: &str) -> Bench {
     let bench = workers(4, &format!("{BACKLOG}\n{settings}"));
     let id = bench.by_hand("web002", |_, id| id);

@@ -1,4 +1,4 @@
-//! The steps on one droplet, of which operations are composed. None of them asks which operation calls it: the caller passes a value.
+//! The steps that operations take on one droplet. None of them asks which operation calls it: the caller passes a value.
 //!
 //! | file | has |
 //! |---|---|

@@ -94,7 +94,7 @@ async fn request_reboot(
     })
 }
 
-/// Waits for the end of a reboot that another operation has started, but no longer than that would have.
+/// Waits up to `timing.boot` for a reboot that another operation has started.
 pub async fn wait_for_reboot(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> Result<(), Stop> {
     let kinds = [RebootMethod::Graceful, RebootMethod::PowerCycle].map(RebootMethod::action);
     let is_running = |it: &DropletAction| it.status == ActionStatus::InProgress && kinds.contains(&it.kind.as_str());

@@ -12,7 +12,7 @@ use crate::scaling::result::Stop;
 use crate::scaling::{Phase, Plan};
 
 impl<C: Cloud> Run<C> {
-    /// Plans, locks the cluster, and plans again. The returned plan is current, and nobody else operates on the cluster. If
+    /// Plans, locks the cluster, and plans again. The returned plan is current, and no other operation is running. If
     /// the first plan is refused, nothing was written.
     pub async fn lock_cluster(&self) -> Result<(Arc<Observation>, Plan), Stop> {
         let start = self.start();

@@ -65,7 +65,7 @@ pub struct Checker {
     has_jobs: bool,
     /// Whether `clone.check` fails everywhere.
     is_check_broken: bool,
-    /// The workers that were told to finish their jobs, with the nonce of that operation.
+    /// The workers that are finishing their jobs, with the nonce of that operation.
     asked: BTreeSet<(u64, String)>,
     /// The last worker that a release has removed to make room.
     made_room: Option<u64>,
