@@ -211,16 +211,45 @@ impl Writes {
     fn record_shown(&mut self, index: usize, attempt: &Attempt<'_>, now: Stamp) {
         let write = &mut self.recent[index];
         let age = attempt.sent_at.instant.saturating_duration_since(write.at.get_or_insert(now).instant);
+        // A new droplet can take minutes to appear, and late responses lack it from then on.
+        if matches!(write.fact, Fact::Droplet { exists: true, .. }) && write.is_missing() {
+            write.at = Some(now);
+        }
         let visibility = write.queries.entry(attempt.query.clone()).or_default();
         if std::mem::take(&mut visibility.misses) > 0 {
             self.lag = Some(visibility.lag.max(age / 2));
             self.is_uneven |= visibility.has_regressed;
-            // A new droplet can take minutes to appear, and late responses lack it from then on.
-            if matches!(write.fact, Fact::Droplet { exists: true, .. }) && !write.was_shown {
-                write.at = Some(now);
-            }
         }
         visibility.first_shown.get_or_insert(now);
         write.was_shown = true;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::{Droplet, DropletId};
+
+    /// Returns true if a response with these droplets counts as outdated.
+    fn is_outdated(writes: &mut Writes, query: &Query, droplets: &[Droplet], strict_since: Stamp) -> bool {
+        let now = writes.now(Timestamp::UNIX_EPOCH);
+        let attempt = Attempt { query, called_at: now, sent_at: now, strict_since: Some(strict_since) };
+        writes.check(&attempt, Content::Droplets(droplets), now).is_some()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_late_droplet_is_not_gone_right_after_any_query_has_shown_it() {
+        let (timing, id) = (Timing::default(), DropletId(1));
+        let by_id = Query::Droplet(id);
+        for first in [&by_id, &Query::Droplets(None)] {
+            let mut writes = Writes::new(&timing);
+            let start = writes.now(Timestamp::UNIX_EPOCH);
+            let created = writes.now(Timestamp::UNIX_EPOCH);
+            writes.add(Fact::Droplet { id, exists: true }, false, created);
+            assert!(is_outdated(&mut writes, &by_id, &[], start));
+            tokio::time::advance(timing.longest_lag() * 2).await;
+            assert!(!is_outdated(&mut writes, first, &[Droplet::example(1, "web001")], start));
+            assert!(is_outdated(&mut writes, &by_id, &[], start), "{first:?}");
+        }
     }
 }
