@@ -59,12 +59,15 @@ proptest! {
     #[test]
     fn a_removal_never_leaves_fewer_droplets_than_the_minimum(seen in any_cluster(), min in 1..4_usize) {
         let policy = Policy { min, ..policy() };
-        if decide(&seen, &spec(), &policy).action == ScalingAction::Down {
+        let decision = decide(&seen, &spec(), &policy);
+        if decision.action == ScalingAction::Down {
             let mut after = seen.clone();
             let victim = seen.next_to_remove(&spec(), false).unwrap().droplet.id;
             after.members.retain(|member| member.droplet.id != victim);
             let next = decide(&after, &spec(), &policy);
-            prop_assert!(!matches!(next.reason, Reason::BelowMinimum { .. }), "{next}");
+            // Above the maximum, a failing clone is also removed while too few serve.
+            let is_caused = next.current < decision.current;
+            prop_assert!(!(is_caused && matches!(next.reason, Reason::BelowMinimum { .. })), "{next}");
         }
     }
 
