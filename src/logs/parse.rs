@@ -189,7 +189,6 @@ fn printable(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
     use serde_json::json;
 
     use super::*;
@@ -218,8 +217,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
-
         #[test]
         fn no_line_can_control_the_terminal(bytes: Vec<u8>) {
             let entry = json!({ "__REALTIME_TIMESTAMP": "7", "MESSAGE": bytes, "SYSLOG_IDENTIFIER": bytes });

@@ -121,7 +121,6 @@ fn nanoseconds(fraction: &str) -> i32 {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -186,8 +185,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
-
         #[test]
         fn any_time_is_found_before_any_message(second in 0..4_000_000_000_i64, hours in -12..14_i8, text in ".*") {
             let at = Timestamp::from_second(second).unwrap();

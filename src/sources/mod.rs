@@ -98,8 +98,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
         #[test]
         fn any_text_is_a_value_in_range_or_a_clean_error(text in "[-+0-9.eEnNaAiIf \n\x1b]{0,12}|\\PC*") {
             match parse_value(&text) {

@@ -2,7 +2,6 @@
 
 use jiff::Timestamp;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use super::kind::{Carrier, TagKind, TagScope};
 use crate::cluster::releases::release::{replaces_from_fields, running_from_fields};
@@ -56,8 +55,6 @@ fn tags_of_another_prefix_are_ignored() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
-
     /// The prefixes are short and similar, so that one is often the start of the other.
     #[test]
     fn a_tag_belongs_to_one_prefix_only(
