@@ -214,6 +214,10 @@ impl EventLoop {
             Control::Stop(number) => return Some(TuiExit::Signal(number)),
             Control::Hangup => return Some(TuiExit::Hangup),
             Control::Suspend => self.suspend(terminal::stop_self),
+            Control::Resize => {
+                self.needs_redraw = true;
+                Ok(())
+            }
             Control::Resume => {
                 self.is_suspended = false;
                 self.needs_redraw = true;

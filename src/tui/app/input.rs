@@ -1,6 +1,6 @@
 //! Passes keys, text and clicks to the view in front.
 
-use crossterm::event::{Event, KeyEvent, KeyEventKind, MouseEventKind};
+use crossterm::event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers, MouseEventKind};
 use tui_input::InputRequest;
 
 use super::App;
@@ -40,12 +40,14 @@ impl App {
                 _ => {}
             },
             Some(action) => self.press(action),
-            None if context == KeyContext::Text => {
-                if let Some(request) = edit_request(key) {
-                    self.edit(request);
+            None => match edit_request(key).filter(|_| context == KeyContext::Text) {
+                Some(request) => self.edit(request),
+                None if is_after_escape(key) => {
+                    self.handle_key(&KeyCode::Esc.into());
+                    self.handle_key(&KeyEvent::new(key.code, key.modifiers - KeyModifiers::ALT));
                 }
-            }
-            None => {}
+                None => {}
+            },
         }
     }
 
@@ -85,4 +87,9 @@ impl App {
     pub(in crate::tui) fn target_at(&self, column: u16, row: u16) -> Option<Target> {
         self.shared.targets.borrow().at(column, row)
     }
+}
+
+/// Returns true for a key with alt that terminals send just like Escape and then this key.
+fn is_after_escape(key: &KeyEvent) -> bool {
+    key.modifiers.contains(KeyModifiers::ALT) && matches!(key.code, KeyCode::Char(_) | KeyCode::Enter | KeyCode::Tab)
 }

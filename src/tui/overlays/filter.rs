@@ -73,11 +73,17 @@ pub fn draw_input(frame: &mut Frame, area: Rect, label: &'static str, input: &In
 
 /// Returns what a key without an action does in a text field.
 pub fn edit_request(key: &KeyEvent) -> Option<InputRequest> {
-    let is_control = key.modifiers.contains(KeyModifiers::CONTROL);
+    let [is_control, is_alt] = [KeyModifiers::CONTROL, KeyModifiers::ALT].map(|it| key.modifiers.contains(it));
     Some(match key.code {
         KeyCode::Char('u') if is_control => InputRequest::DeleteLine,
         KeyCode::Char('w') if is_control => InputRequest::DeletePrevWord,
-        KeyCode::Char(c) if !is_control && !key.modifiers.contains(KeyModifiers::ALT) => InputRequest::InsertChar(c),
+        KeyCode::Backspace if is_alt => InputRequest::DeletePrevWord,
+        // On a Mac, home, end and the arrows with option often send the keys of the shell.
+        KeyCode::Char('a') if is_control => InputRequest::GoToStart,
+        KeyCode::Char('e') if is_control => InputRequest::GoToEnd,
+        KeyCode::Char('b') if is_alt => InputRequest::GoToPrevWord,
+        KeyCode::Char('f') if is_alt => InputRequest::GoToNextWord,
+        KeyCode::Char(c) if !is_control && !is_alt => InputRequest::InsertChar(c),
         KeyCode::Backspace => InputRequest::DeletePrevChar,
         KeyCode::Delete => InputRequest::DeleteNextChar,
         KeyCode::Left => InputRequest::GoToPrevChar,

@@ -1,7 +1,8 @@
 //! Uses the terminal and always restores it: after an error, a panic or a signal. `tty` is the device, `screen` writes frames,
-//! `signals` receives input and signals, and [`TerminalSession`] combines them.
+//! `signals` receives input and signals, `input` parses keys, and [`TerminalSession`] combines them.
 
 mod clipboard;
+mod input;
 mod screen;
 mod signals;
 mod tty;

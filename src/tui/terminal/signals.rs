@@ -13,6 +13,7 @@ use tokio::signal::unix::{Signal as Stream, SignalKind, signal};
 use tokio::sync::mpsc::Sender;
 
 use super::Tty;
+use super::input::{InputParser, SEQUENCE_TIMEOUT};
 use super::tty::INPUT_POLL;
 
 /// How long the main thread may take to end the process.
@@ -32,6 +33,8 @@ pub enum Control {
     Suspend,
     /// The process was stopped and continues.
     Resume,
+    /// The terminal has another size.
+    Resize,
 }
 
 /// Returns the exit code after this signal, as in a shell.
@@ -56,6 +59,10 @@ pub fn watch_signals(tty: Arc<Tty>, control: Sender<Control>) -> io::Result<()> 
                 let request = signals.next().await;
                 if request == Control::Stop(Signal::INT.as_raw()) && tty.is_lent() {
                     // It is meant for the program that uses the terminal.
+                    continue;
+                }
+                // Dragging a window must not fill the channel. What waits there redraws the screen, too.
+                if request == Control::Resize && control.capacity() < control.max_capacity() {
                     continue;
                 }
                 // The channel is only full if the event loop is stuck.
@@ -86,12 +93,12 @@ pub fn watch_hangup(tty: Arc<Tty>, control: Sender<Control>) -> io::Result<()> {
 /// Reads input, except while another program uses the terminal.
 pub fn read_input(tty: Arc<Tty>, input: Sender<Event>, control: Sender<Control>) -> io::Result<()> {
     thread::Builder::new().name("input".to_owned()).spawn(move || {
-        while let Ok(is_ready) = crossterm::event::poll(INPUT_POLL) {
-            if is_ready {
-                let Ok(event) = crossterm::event::read() else { break };
-                if input.blocking_send(event).is_err() {
-                    return;
-                }
+        let mut parser = InputParser::default();
+        while let Ok(bytes) = Tty::read(if parser.is_ambiguous() { SEQUENCE_TIMEOUT } else { INPUT_POLL }) {
+            let last = if bytes.is_empty() { parser.flush() } else { None };
+            let mut events = bytes.into_iter().filter_map(|byte| parser.push(byte)).chain(last);
+            if events.any(|event| input.blocking_send(event).is_err()) {
+                return;
             }
             tty.wait_for_input();
         }
@@ -126,6 +133,7 @@ struct TerminalSignals {
     quit: Stream,
     stop: Stream,
     resume: Stream,
+    resize: Stream,
 }
 
 impl TerminalSignals {
@@ -137,6 +145,7 @@ impl TerminalSignals {
             quit: signal(SignalKind::quit())?,
             stop: signal(SignalKind::from_raw(Signal::TSTP.as_raw()))?,
             resume: signal(SignalKind::from_raw(Signal::CONT.as_raw()))?,
+            resize: signal(SignalKind::window_change())?,
         })
     }
 
@@ -149,6 +158,7 @@ impl TerminalSignals {
             _ = self.quit.recv() => Signal::QUIT,
             _ = self.stop.recv() => return Control::Suspend,
             _ = self.resume.recv() => return Control::Resume,
+            _ = self.resize.recv() => return Control::Resize,
         };
         Control::Stop(number.as_raw())
     }

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use ratatui::layout::Size;
-use rustix::event::{PollFd, PollFlags, poll};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 use rustix::stdio::{stdin, stdout};
@@ -133,6 +133,18 @@ impl Tty {
             if let Ok(mut tty) = OpenOptions::new().write(true).custom_flags(flags).open("/dev/tty") {
                 let _ = tty.write_all(&self.restore_sequences());
             }
+        }
+    }
+
+    /// Returns the input that arrives within this time. An error means that the terminal is gone.
+    pub fn read(timeout: Duration) -> io::Result<Vec<u8>> {
+        let (input, mut bytes) = (stdin(), [0; 1024]);
+        let ready = poll(&mut [PollFd::new(&input, PollFlags::IN)], Timespec::try_from(timeout).ok().as_ref());
+        match ready.and_then(|count| (count > 0).then(|| rustix::io::read(input, &mut bytes)).transpose()) {
+            Ok(None) | Err(Errno::INTR | Errno::AGAIN) => Ok(Vec::new()),
+            Ok(Some(0)) => Err(io::ErrorKind::UnexpectedEof.into()),
+            Ok(Some(length)) => Ok(bytes[..length].to_vec()),
+            Err(error) => Err(error.into()),
         }
     }
 

@@ -42,6 +42,19 @@ fn ctrl_c_restores_the_terminal() {
 }
 
 #[test]
+fn keys_that_tmux_sends_together_with_escape_all_count() {
+    let (mut pty, _journal) = start(Role::Calm);
+    pty.keys("/web00x\x08\r");
+    pty.expect("matching \"web00\"");
+    pty.keys("?\x1b\x1b");
+    pty.expect("web-base");
+    pty.keys("u\x1b?");
+    pty.expect("Symbols");
+    pty.keys("\x1b\x03");
+    assert_eq!(pty.wait_for_end(), 0);
+}
+
+#[test]
 fn signals_restore_the_terminal() {
     for (signal, code) in [(Signal::TERM, 143), (Signal::INT, 130), (Signal::HUP, 129), (Signal::QUIT, 131)] {
         let (mut pty, _journal) = start(Role::Calm);
