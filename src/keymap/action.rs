@@ -18,8 +18,10 @@ pub enum KeyAction {
     Filter,
     Sort,
     Columns,
-    /// Opens or closes the page with this name.
+    /// Opens or closes the tab or the enlarged panel with this name.
     Page(&'static str),
+    NextTab,
+    PreviousTab,
     ShorterRange,
     LongerRange,
     Pause,

@@ -28,7 +28,8 @@ pub enum KeyContext {
 }
 
 /// Mouse actions, if the mouse is turned on.
-pub const MOUSE: [(&str, &str); 7] = [
+pub const MOUSE: [(&str, &str); 8] = [
+    ("click a tab", "Show it"),
     ("click a row", "Select it. Click again to open it"),
     ("click a column title", "Sort by this column. Click again to reverse the order"),
     ("click a chart", "Enlarge it, or move the cursor to this time"),

@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn the_keys_of_newer_pages_give_way_to_configured_ones() {
-        for key in ["T", "E", "O", "B", "p", "X", "0"] {
+        for key in ["T", "E", "O", "B", "p", "X", "0", "i", "<", ">"] {
             let keymap = keymap(&[new_keys("refresh", &[key])]);
             assert_eq!(press(&keymap, KeyContext::Page, true, key), Some(KeyAction::Refresh));
         }

@@ -22,6 +22,7 @@ pub(super) const EVERYWHERE: &[KeyContext] =
 /// A heading of the help and the contexts of its keys.
 type KeyGroup = (&'static str, &'static [KeyContext]);
 
+const TABS: KeyGroup = ("Tabs", PAGE);
 const SCALING: KeyGroup = ("Scaling", PAGE);
 const VIEW: KeyGroup = ("View", PAGE);
 const DATA: KeyGroup = ("Data", PAGE);
@@ -60,6 +61,14 @@ const LEFT: Key = key(KeyCode::Left);
 const RIGHT: Key = key(KeyCode::Right);
 
 pub(super) const BINDINGS: &[Binding] = &[
+    bind("overview", KeyAction::Page("overview"), &[ch('i')], TABS, "Show the overview"),
+    bind("live", KeyAction::Page("live"), &[ch('p')], TABS, "Show live values and programs, over SSH"),
+    bind("logs", KeyAction::Logs, &[ch('T')], TABS, "Show logs: all, of a droplet, or of an event"),
+    bind("events", KeyAction::Page("events"), &[ch('e')], TABS, "Show what happened, with charts"),
+    bind("release", KeyAction::Page("release"), &[ch('R')], TABS, "Show the release of a new version"),
+    bind("why", KeyAction::Page("why"), &[ch('w')], TABS, "Explain the decision, list problems"),
+    bind("previous_tab", KeyAction::PreviousTab, &[ch('<')], TABS, "Previous tab"),
+    bind("next_tab", KeyAction::NextTab, &[ch('>')], TABS, "Next tab"),
     bind("scale_up", KeyAction::Operate("up"), &[ch('u')], SCALING, "Add a droplet"),
     bind(
         "scale_down",
@@ -76,25 +85,20 @@ pub(super) const BINDINGS: &[Binding] = &[
     bind("power_cycle", KeyAction::Operate("power_cycle"), &[], SCALING, "Reboot the droplet by cutting its power"),
     bind("auto", KeyAction::ToggleAuto, &[ch('a')], SCALING, "Turn autoscaling on or off"),
     bind("limits", KeyAction::Limits, &[ch('L')], SCALING, "Change the limits on every machine for a while"),
-    bind("release", KeyAction::Page("release"), &[ch('R')], SCALING, "Show the release of a new version"),
     bind("new_release", KeyAction::NewRelease, &[ch('N')], SCALING, "Release a snapshot"),
     bind("take_back", KeyAction::TakeBack, &[ch('t')], SCALING, "Take the release back"),
-    bind("why", KeyAction::Page("why"), &[ch('w')], SCALING, "Explain the decision, list problems"),
     bind("open", KeyAction::Open, &[key(KeyCode::Enter)], ("View", EVERYWHERE), "Open the selected row"),
     bind("back", KeyAction::Back, &[key(KeyCode::Esc)], ("View", EVERYWHERE), "Go back, or clear the filter"),
     bind("filter", KeyAction::Filter, &[ch('/')], VIEW, "Filter the list"),
     bind("sort", KeyAction::Sort, &[ch('s')], VIEW, "Sort the droplets"),
     bind("columns", KeyAction::Columns, &[], VIEW, "Choose the columns"),
-    bind("live", KeyAction::Page("live"), &[ch('p')], VIEW, "Show live values and programs, over SSH"),
     bind("stop_live", KeyAction::StopLive, &[], VIEW, "Stop reading live values"),
-    bind("chart", KeyAction::Page("chart"), &[ch('c')], VIEW, "Show a large chart"),
-    bind("droplets", KeyAction::Page("droplets"), &[ch('f')], VIEW, "Show all droplets, the odd ones first"),
-    bind("events", KeyAction::Page("events"), &[ch('e')], VIEW, "Show what happened, with charts"),
+    bind("chart", KeyAction::Page("chart"), &[ch('c')], VIEW, "Enlarge a chart"),
+    bind("droplets", KeyAction::Page("droplets"), &[ch('f')], VIEW, "Enlarge the list of droplets"),
     bind("shorter", KeyAction::ShorterRange, &[ch('[')], VIEW, "Show a shorter period"),
     bind("longer", KeyAction::LongerRange, &[ch(']')], VIEW, "Show a longer period"),
     bind("pause", KeyAction::Pause, &[ch(' ')], VIEW, "Pause the display"),
     bind("ssh", KeyAction::Ssh, &[ch('S')], DATA, "Open an SSH session to the droplet"),
-    bind("logs", KeyAction::Logs, &[ch('T')], DATA, "Show logs: all, of a droplet, or of an event"),
     bind("log_errors", KeyAction::OnlyErrors, &[ch('E')], DATA, "Show only the errors in the logs"),
     bind("log_droplet", KeyAction::LogDroplet, &[ch('O')], DATA, "Show the logs of one droplet"),
     bind("copy", KeyAction::Copy, &[ch('y')], DATA, "Copy the IP address, event or log line"),

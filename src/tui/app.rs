@@ -6,6 +6,7 @@ mod effects;
 mod input;
 mod keys;
 mod live;
+mod tabs;
 mod toasts;
 
 use std::cell::RefCell;
@@ -22,16 +23,12 @@ use super::frame::Toast;
 use super::live::Live;
 use super::live_feed::LiveRequest;
 use super::mouse::Pointer;
+use super::tab::Tab;
 use super::view::{Context, Settings, Targets, Task, View};
 use crate::cluster::DropletId;
+use crate::keymap::KeyAction;
 use crate::scaling::Order;
 use crate::worker::{AppState, ClusterState, Command};
-
-/// The name of the log page. At most one is open.
-const LOGS: &str = "logs";
-
-/// The name of the live page. Opening it starts the live samples.
-const LIVE: &str = "live";
 
 /// What all views see.
 struct AppShared {
@@ -63,20 +60,28 @@ impl AppShared {
     }
 }
 
-/// An open page.
+/// An open tab, or details in front of it.
 struct Page {
-    /// Its name in the key bindings, if it has one.
-    name: &'static str,
+    tab: Tab,
     view: Box<dyn View>,
     filter: String,
+}
+
+impl Page {
+    fn new(tab: Tab, view: Box<dyn View>) -> Self {
+        Self { tab, view, filter: String::new() }
+    }
 }
 
 /// The app.
 pub struct App {
     shared: AppShared,
     latest: Arc<AppState>,
-    /// The dashboard and the pages that were opened from it.
+    /// The overview or the account, then the open tab if it is another one, then its details.
     pages: Vec<Page>,
+    previous_tab: Tab,
+    /// The last key on a page.
+    last_action: Option<KeyAction>,
     overlay: Option<Box<dyn View>>,
     toasts: Vec<Toast>,
     pub(super) pointer: Pointer,
@@ -92,7 +97,7 @@ pub struct App {
 }
 
 impl App {
-    /// Opens the dashboard, or the list of clusters.
+    /// Opens the overview, or the list of clusters.
     #[must_use]
     pub fn new(state: Arc<AppState>, options: Options) -> Self {
         let settings = Settings {
@@ -100,6 +105,7 @@ impl App {
                 (state.clusters.len() + state.account.as_ref().map_or(0, |it| it.watched.len())).saturating_sub(1),
             ),
             range: options.range,
+            cursor: None,
             columns: options.columns.clone(),
             sort: None,
             is_reversed: false,
@@ -119,6 +125,8 @@ impl App {
             shared,
             latest: state,
             pages: Vec::new(),
+            previous_tab: Tab::default(),
+            last_action: None,
             visit: AccountVisit::default(),
             overlay: None,
             toasts: Vec::new(),
@@ -135,7 +143,7 @@ impl App {
         app.update_time();
         app.reset_live();
         if let Some(name) = first_page {
-            app.open_page(name);
+            app.press(KeyAction::Page(name));
         }
         if app.shared.settings.cluster > 0 {
             app.tasks.push(Task::Send(Command::Focus { cluster: app.shared.settings.cluster }));
@@ -150,7 +158,7 @@ impl App {
         }
         let has_live_changed = options.is_live != self.shared.options.is_live;
         self.shared.options = options;
-        if has_live_changed && self.pages.iter().all(|page| page.name != LIVE) {
+        if has_live_changed && self.tab() != Tab::Live {
             self.reset_live();
         }
     }
@@ -167,7 +175,7 @@ impl App {
 
     /// Returns the view that receives the keys.
     fn front(&mut self) -> (&mut dyn View, Context<'_>) {
-        // The dashboard is never closed.
+        // The first page is never closed.
         let last = self.pages.len() - 1;
         let Page { view, filter, .. } = &mut self.pages[last];
         let view = self.overlay.as_mut().unwrap_or(view);
@@ -221,7 +229,7 @@ impl App {
     pub fn take_tasks(&mut self) -> Vec<Task> {
         self.inspect_droplet();
         self.report_shown();
-        if self.pages.iter().all(|page| page.name != LOGS) && mem::take(&mut self.reads_logs) {
+        if self.tab() != Tab::Logs && mem::take(&mut self.reads_logs) {
             self.tasks.push(Task::ReadLogs(None));
         }
         mem::take(&mut self.tasks)

@@ -1,22 +1,19 @@
-//! The rows around a page: the header with the state of the cluster, the footer with the keys, and short messages. Also the
-//! last step of every frame, which removes characters that the terminal must not get.
+//! The footer with the keys, and short messages. Also the last step of every frame, which removes characters that the terminal must not
+//! get.
 
 use ratatui::Frame;
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::style::{Color, Style, Stylize};
-use ratatui::text::{Line, Span};
+use ratatui::text::Line;
 
-use super::format::{age, at_least, fit, monthly};
-use super::status::{Status, stale_for};
+use super::format::fit;
+use super::status::Status;
 use super::view::{Context, Hint, Target};
 use super::widgets::key_hint;
-use super::widgets::live::live_status;
-use crate::cluster::GroupId;
 use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::text::{clean, is_safe, to_ascii};
-use crate::worker::ConnectionState;
 
 /// The smallest terminal in which pages are readable.
 pub const MIN_SIZE: (u16, u16) = (50, 12);
@@ -30,72 +27,6 @@ pub struct Toast {
     pub text: String,
     /// When it disappears.
     pub until: std::time::Instant,
-}
-
-/// Draws the name and the state of the cluster, what it costs, and whether it scales automatically. It always shows the
-/// latest state, even if the display is paused.
-pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context) {
-    let (theme, cluster) = (context.theme(), context.cluster);
-    let mut left = Vec::new();
-    for (index, other) in context.state.clusters.iter().enumerate() {
-        let is_selected = index == context.settings.cluster;
-        let number = if context.state.clusters.len() > 1 { format!("{} ", index + 1) } else { String::new() };
-        let tab = format!(" {number}{} ", fit(&other.spec.name, 20));
-        left.push(if is_selected { tab.bold().reversed() } else { Span::styled(tab, theme.label) });
-        if index > 7 {
-            break;
-        }
-    }
-    if let Some(group) = &cluster.group {
-        let path = if group.id == GroupId::Account { "" } else { "account / " };
-        left.push(format!(" {path}{} ", fit(&group.name, 20)).bold().reversed());
-    }
-    left.extend([" ".into(), Status::of_cluster(cluster).span(theme)]);
-    let observation = cluster.observation.as_ref();
-    if let Some(stale) = stale_for(cluster, context.now) {
-        left.push(Span::styled(format!("  data from {} ago", age(stale)), theme.warning).bold());
-    }
-    if u64::from(context.state.usage.hour_left) * 10 < u64::from(context.state.usage.hour_limit) {
-        left.push(Span::styled(format!("  {} API requests left", context.state.usage.hour_left), theme.warning));
-    }
-    let month = cluster.bill.map(|bill| format!("{} in {}", at_least(&bill, bill.so_far), bill.month.strftime("%B")));
-    let mut right = Vec::from_iter(live_status(context));
-    if let Some(observation) = observation {
-        right.extend([monthly(&observation.cost()).bold(), Span::styled("/mo ", theme.label)]);
-    }
-    let mut badge =
-        |text: &'static str, style: Style| right.extend([" ".into(), Span::styled(text, style).bold().reversed()]);
-    if context.state.demo {
-        badge(" DEMO ", theme.capacity);
-    }
-    if context.is_paused {
-        badge(" PAUSED ", theme.warning);
-    }
-    match (context.state.read_only, context.state.dry_run, cluster.auto) {
-        _ if cluster.group.is_some() => {
-            badge(" WATCHING ", theme.label);
-            // The configured clusters go on scaling behind this page.
-            let scaled = context.state.clusters.iter().find(|other| other.auto);
-            right.extend(scaled.map(|it| Span::styled(format!(" {} autoscales ", fit(&it.spec.name, 20)), theme.ok)));
-        }
-        (_, true, _) => badge(" DRY RUN ", theme.warning),
-        (true, ..) => badge(" READ-ONLY ", theme.warning),
-        (.., true) if matches!(cluster.connection, ConnectionState::Failing { .. }) => {
-            badge(" AUTO WAITS ", theme.warning);
-        }
-        (.., true) => badge(" AUTO ON ", theme.ok),
-        (.., false) => match observation.and_then(|seen| seen.scaled_by()) {
-            Some(scaler) => right.push(Span::styled(format!(" auto on ({}) ", fit(&scaler.host, 20)), theme.ok)),
-            None => right.push(" auto off here ".into()),
-        },
-    }
-    let right = Line::from(right);
-    let width = u16::try_from(right.width()).unwrap_or(u16::MAX).min(area.width);
-    let used: usize = left.iter().map(Span::width).sum();
-    let month = month.map(|month| Span::styled(format!("  {month}"), theme.label));
-    left.extend(month.filter(|month| used + month.width() < usize::from(area.width - width)));
-    frame.render_widget(Line::from(left), Rect { width: area.width - width, ..area });
-    frame.render_widget(right, Rect { x: area.right() - width, width, ..area });
 }
 
 /// Draws the keys that are useful here. Those that do not fit are left out, except for help and quit.

@@ -1,9 +1,9 @@
 //! The terminal interface. It draws the worker's state and turns keys into commands.
 //!
-//! `app` holds the open pages and the overlay in front of them. Each page in `pages` and each overlay in `overlays` is a
-//! `view::View` with its own state, keys and drawing. `widgets` has what they share, `theme` the colours, and `frame` the rows
-//! around a page. `event_loop` connects the app to the terminal, the worker, `log_feed` and `live_feed`, and `terminal` writes each
-//! frame at once and always restores the terminal.
+//! `app` holds the open `tab` and the overlay in front of it. Each page in `pages` and each overlay in `overlays` is a `view::View` with
+//! its own state, keys and drawing. `widgets` has what they share, `theme` the colours, and `header` and `frame` the rows around a
+//! page. `event_loop` connects the app to the terminal, the worker, `log_feed` and `live_feed`, and `terminal` writes each frame at
+//! once and always restores the terminal.
 
 mod app;
 mod demo;
@@ -14,6 +14,7 @@ mod export;
 pub mod fixtures;
 mod format;
 mod frame;
+mod header;
 mod live;
 mod live_feed;
 mod log_feed;
@@ -23,6 +24,7 @@ mod overlays;
 mod pages;
 mod status;
 mod style;
+mod tab;
 mod terminal;
 mod theme;
 mod view;

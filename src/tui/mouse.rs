@@ -53,6 +53,7 @@ impl App {
         match target {
             Target::Key(KeyAction::Accept) if is_double => {}
             Target::Key(action) => self.press(action),
+            Target::Tab(tab) => self.browse_to(tab),
             target => self.click(target),
         }
     }

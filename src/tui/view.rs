@@ -13,6 +13,7 @@ use super::export::Records;
 use super::live::Live;
 use super::live_feed::LiveRequest;
 use super::log_feed::LogRequest;
+use super::tab::Tab;
 use super::{Options, Theme};
 use crate::cluster::{Droplet, DropletId, Member, Metric};
 use crate::column::{self, Column};
@@ -28,11 +29,16 @@ pub trait View {
     /// Draws it. What can be clicked is registered with [`Context::target`].
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context);
 
-    /// The keys for the footer, the most important first. Those of every page follow.
+    /// The keys for the footer, the most important first. Those of every page are added.
     fn hints(&self, context: &Context) -> Vec<Hint>;
 
     /// Handles a key. Returns `None` if the key does here what it does on every page.
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>>;
+
+    /// What it shows, if that is a detail of its tab.
+    fn title(&self, _context: &Context) -> Option<String> {
+        None
+    }
 
     /// The context that decides about the actions of keys.
     fn key_context(&self) -> KeyContext {
@@ -76,7 +82,8 @@ pub trait View {
 
     /// The logs that belong to what it shows.
     fn log_scope(&self, context: &Context) -> LogScope {
-        LogScope { droplet: self.droplet(), moment: context.past().and_then(Live::moment), ..LogScope::default() }
+        let moment = context.past().and_then(Live::moment).or(context.settings.cursor);
+        LogScope { droplet: self.droplet(), moment, ..LogScope::default() }
     }
 
     /// Receives the logs that were read for it.
@@ -164,6 +171,8 @@ pub struct Settings {
     pub cluster: usize,
     /// How far back charts go.
     pub range: Duration,
+    /// The time whose values charts show instead of the current ones.
+    pub cursor: Option<Timestamp>,
     /// The columns of the droplet table after the name; `None` for the usual ones.
     pub columns: Option<Vec<Column>>,
     /// The column by which the droplets are sorted. By default the base droplet comes first, then the oldest.
@@ -222,13 +231,17 @@ pub struct LogScope {
 
 /// A change that a view asks for.
 pub enum Effect {
-    /// Opens a page.
+    /// Opens details in front of the tab.
     Open(Box<dyn View>),
+    /// Shows a tab, and logs in to the droplets if it needs that.
+    OpenTab(Tab),
+    /// Returns to the first page.
+    Home,
     /// Opens the log page, or changes what it shows.
     ShowLogs(LogScope),
     /// Shows an overlay.
     Show(Box<dyn View>),
-    /// Closes the overlay, or the page if there is none.
+    /// Closes the overlay, or else the details.
     Close,
     /// Does what a key does on the page.
     Press(KeyAction),
@@ -238,6 +251,8 @@ pub enum Effect {
     OpenGroup(usize, Option<DropletId>),
     /// Sets how far back charts go.
     SetRange(Duration),
+    /// Moves the cursor of the charts, or removes it.
+    SetCursor(Option<Timestamp>),
     /// Pauses, and shows the live samples of this many seconds later.
     MoveLive(i64),
     /// Sets the seconds for each dot of live charts.
@@ -303,6 +318,8 @@ impl From<Command> for Effect {
 pub enum Target {
     /// A key hint or a button.
     Key(KeyAction),
+    /// A tab in the header.
+    Tab(Tab),
     /// A row, by the id of what it shows.
     Row(u64),
     /// The title of a column.

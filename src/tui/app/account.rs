@@ -5,8 +5,9 @@ use std::mem;
 use super::{App, Page};
 use crate::cluster::DropletId;
 use crate::tui::overlays::InitHint;
-use crate::tui::pages::{AccountPage, Dashboard};
-use crate::tui::view::{Effect, Task, View};
+use crate::tui::pages::{AccountPage, Overview};
+use crate::tui::tab::Tab;
+use crate::tui::view::{Effect, Task};
 use crate::worker::Command;
 
 /// What is kept while the user looks at the account.
@@ -27,11 +28,10 @@ impl App {
 
     /// Replaces all pages by the first one of the selected cluster.
     pub(super) fn open_first_page(&mut self, droplet: Option<DropletId>) {
-        let page = |view: Box<dyn View>| Page { name: "", view, filter: String::new() };
         self.pages = vec![if self.shows_account() {
-            self.visit.page.take().unwrap_or_else(|| page(Box::<AccountPage>::default()))
+            self.visit.page.take().unwrap_or_else(|| Page::new(Tab::Account, Box::<AccountPage>::default()))
         } else {
-            page(Box::new(Dashboard::new(droplet)))
+            Page::new(Tab::Overview, Box::new(Overview::new(droplet)))
         }];
     }
 

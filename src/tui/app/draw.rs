@@ -8,6 +8,7 @@ use ratatui::layout::{Constraint, Layout, Margin, Rect};
 use super::{App, Page};
 use crate::keymap::{KeyAction, KeyContext};
 use crate::tui::frame;
+use crate::tui::header::draw_header;
 use crate::tui::view::{Context, Hint, Target};
 
 impl App {
@@ -28,14 +29,25 @@ impl App {
         frame::sanitize(frame.buffer_mut(), self.shared.options.ascii);
     }
 
+    /// Returns the keys of the page between those that every page has.
+    pub(super) fn page_hints(&self) -> Vec<Hint> {
+        const LAST: [Hint; 3] =
+            [(KeyAction::PreviousTab, ""), (KeyAction::NextTab, "tabs"), (KeyAction::Palette, "command")];
+        let back = self.way_back().map(|(label, _)| (KeyAction::Back, label));
+        back.into_iter()
+            .chain(self.page().into_iter().flat_map(|page| page.view.hints(&self.context())))
+            .chain(LAST)
+            .collect()
+    }
+
     fn draw_views(&mut self, frame: &mut Frame, area: Rect) {
         let rows = [Constraint::Length(1), Constraint::Fill(1), Constraint::Length(1)];
         let [header, body, footer] = Layout::vertical(rows).areas(area);
-        let last = self.pages.len() - 1;
+        let (last, place, hints) = (self.pages.len() - 1, self.place(), self.page_hints());
         let Page { view, filter, .. } = &mut self.pages[last];
         let context = self.shared.context(filter);
         let latest = Context { state: &self.latest, cluster: self.latest.cluster(context.settings.cluster), ..context };
-        frame::draw_header(frame, header, &latest);
+        draw_header(frame, header, &latest, &place);
         // The text stands below the name of the cluster.
         view.draw(frame, body.inner(Margin::new(1, 0)), &context);
         let (keys, hints): (KeyContext, Vec<Hint>) = match &mut self.overlay {
@@ -48,7 +60,7 @@ impl App {
                 overlay.draw(frame, body, &context);
                 (overlay.key_context(), overlay.hints(&context))
             }
-            None => (KeyContext::Page, view.hints(&context)),
+            None => (KeyContext::Page, hints),
         };
         let room = self.toasts.last().map_or(footer, |toast| frame::draw_toast(frame, footer, &context, toast));
         frame::draw_footer(frame, room, &context, keys, &hints);

@@ -71,13 +71,16 @@ impl App {
         if action == KeyAction::Refresh && (self.reads_logs || self.shared.live.is_some()) {
             self.tasks.push(Task::RetryLogins);
         }
+        let on_page = self.overlay.is_none().then_some(action);
         let (view, context) = self.front();
         let effects = view.handle_key(action, &context).unwrap_or_else(|| self.default_effects(action));
         self.apply(effects);
+        self.last_action = on_page;
     }
 
     /// Handles a click on something that the view in front has drawn.
     pub(in crate::tui) fn click(&mut self, target: Target) {
+        self.last_action = None;
         let (view, context) = self.front();
         let effects = view.click(target, &context);
         self.apply(effects);

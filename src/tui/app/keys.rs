@@ -10,6 +10,7 @@ use crate::scaling::OperationKind;
 use crate::tui::overlays::{
     Confirm, Help, LimitsDialog, Question, SnapshotList, choose_copy, choose_export, confirm, palette, take_back,
 };
+use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, Settings, Task};
 use crate::worker::Command;
 
@@ -40,16 +41,20 @@ impl App {
             KeyAction::NewRelease => {
                 vec![Command::Refresh { cluster }.into(), Effect::Show(Box::new(SnapshotList::new(&context)))]
             }
-            KeyAction::Back if !page.filter.is_empty() => vec![Effect::SetFilter(String::new())],
-            KeyAction::Back if self.pages.len() == 1 && context.cluster.group.is_some() => self.toggle_account(),
-            KeyAction::Back => vec![Effect::Close],
+            KeyAction::Back => self.way_back().map(|(_, effects)| effects).unwrap_or_default(),
             KeyAction::Account => self.toggle_account(),
             KeyAction::Page("clusters") | KeyAction::NextCluster | KeyAction::PreviousCluster if count == 0 => {
                 vec![Effect::Toast(Level::Info, "No cluster is configured".to_owned())]
             }
-            KeyAction::Page(name) if name == page.name => vec![Effect::Close],
-            KeyAction::Page(name) => {
-                self.open_page(name);
+            KeyAction::Page("chart" | "droplets") => vec![Effect::OpenTab(self.pages[0].tab), Effect::Press(action)],
+            KeyAction::Page(_) | KeyAction::Logs => {
+                if let Some(tab) = Tab::of(action) {
+                    self.toggle_tab(tab);
+                }
+                Vec::new()
+            }
+            KeyAction::NextTab | KeyAction::PreviousTab => {
+                self.next_tab(action == KeyAction::NextTab);
                 Vec::new()
             }
             KeyAction::StopLive => self.stop_live(),
@@ -59,9 +64,8 @@ impl App {
                 None => vec![Effect::Toast(Level::Info, "There is nothing to save here yet".to_owned())],
             },
             KeyAction::Ssh => vec![open_ssh(&context, page.view.droplet())],
-            KeyAction::Logs => vec![Effect::ShowLogs(page.view.log_scope(&context))],
             KeyAction::OnlyErrors | KeyAction::LogDroplet => {
-                vec![Effect::Press(KeyAction::Logs), Effect::Press(action)]
+                vec![Effect::OpenTab(Tab::Logs), Effect::Press(action)]
             }
             KeyAction::Refresh => {
                 vec![Command::Refresh { cluster }.into(), Effect::Toast(Level::Info, "Refreshing …".to_owned())]

@@ -1,10 +1,11 @@
 //! Starts and stops the live samples, and passes them to the pages.
 
-use super::{App, LIVE};
+use super::App;
 use crate::findings::Level;
 use crate::live::LiveBatch;
 use crate::tui::live::Live;
 use crate::tui::live_feed::LiveRequest;
+use crate::tui::tab::Tab;
 use crate::tui::view::{Effect, Task};
 use crate::worker::ClusterState;
 
@@ -38,7 +39,9 @@ impl App {
         } else {
             "Live values are not being read"
         };
-        self.pages.retain(|page| page.name != LIVE);
+        if self.tab() == Tab::Live {
+            self.go_home();
+        }
         self.request_live();
         vec![Effect::Toast(Level::Info, text.to_owned())]
     }

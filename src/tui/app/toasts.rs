@@ -15,9 +15,9 @@ impl App {
     /// Shows a message for every new event that matters.
     pub(super) fn report_events(&mut self, before: &AppState) {
         let latest = Arc::clone(&self.latest);
-        // The dashboard lists the events and the problems itself, unless it is paused.
-        let is_dashboard = self.pages.len() == 1;
-        let least = if is_dashboard { Level::Warning } else { Level::Done };
+        // The overview lists the events and the problems itself, unless it is paused.
+        let is_overview = self.is_home();
+        let least = if is_overview { Level::Warning } else { Level::Done };
         for (index, (cluster, before)) in latest.clusters.iter().zip(&before.clusters).enumerate() {
             let known = before.events.last().map(|event| event.id);
             let is_new = |event: &&crate::worker::Event| known.is_none_or(|known| event.id > known);
@@ -26,7 +26,7 @@ impl App {
             };
             for event in cluster.events.iter().filter(is_new).filter(matters) {
                 let is_here = index == self.shared.settings.cluster;
-                if is_here && is_dashboard && !self.shared.is_paused && cluster.is_ongoing(event) {
+                if is_here && is_overview && !self.shared.is_paused && cluster.is_ongoing(event) {
                     continue;
                 }
                 let prefix = if is_here { String::new() } else { format!("{}: ", cluster.spec.name) };

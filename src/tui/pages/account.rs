@@ -10,7 +10,6 @@ use ratatui::text::Line;
 use ratatui::widgets::Paragraph;
 
 use super::droplet::copyable_texts;
-use super::droplets::back_hint;
 use crate::cluster::{DropletId, Group, GroupId, Member};
 use crate::keymap::KeyAction;
 use crate::tui::export::Records;
@@ -133,9 +132,8 @@ fn ids(rows: &[AccountRow]) -> Vec<u64> {
 }
 
 impl View for AccountPage {
-    fn hints(&self, context: &Context) -> Vec<Hint> {
-        let back = (!context.state.clusters.is_empty() || !context.filter.is_empty()).then(|| back_hint(context));
-        let hints = [
+    fn hints(&self, _context: &Context) -> Vec<Hint> {
+        vec![
             (KeyAction::Open, "open"),
             (KeyAction::Page("live"), "live"),
             (KeyAction::Logs, "logs"),
@@ -144,8 +142,7 @@ impl View for AccountPage {
             (KeyAction::Sort, "sort"),
             (KeyAction::Left, ""),
             (KeyAction::Right, "fold"),
-        ];
-        back.into_iter().chain(hints).collect()
+        ]
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {

@@ -12,8 +12,8 @@ use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{Charts, TimeCursor, value};
 
-/// The page of a metric.
-pub struct ChartPage {
+/// An enlarged chart of the overview.
+pub struct LargeChart {
     metric: Metric,
     cursor: TimeCursor,
 }
@@ -37,7 +37,7 @@ fn metrics(context: &Context) -> Vec<Metric> {
         .collect()
 }
 
-impl ChartPage {
+impl LargeChart {
     /// Shows this metric.
     #[must_use]
     pub fn new(metric: Metric) -> Self {
@@ -53,10 +53,13 @@ impl ChartPage {
     }
 }
 
-impl View for ChartPage {
+impl View for LargeChart {
+    fn title(&self, _context: &Context) -> Option<String> {
+        Some(self.metric.title().to_owned())
+    }
+
     fn hints(&self, _context: &Context) -> Vec<Hint> {
         vec![
-            (KeyAction::Back, "back"),
             (KeyAction::Down, "next metric"),
             (KeyAction::Left, "cursor"),
             (KeyAction::ShorterRange, ""),
@@ -67,20 +70,18 @@ impl View for ChartPage {
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         match action {
-            KeyAction::Back if self.cursor.at.is_some() => self.cursor.at = None,
             KeyAction::Up => self.next_metric(context, metrics(context).len().saturating_sub(1)),
             KeyAction::Down => self.next_metric(context, 1),
-            action if action.is_navigation() => self.cursor.handle_key(action, context),
+            action if action.is_navigation() => {
+                return Some(vec![Effect::SetCursor(self.cursor.moved(action, context))]);
+            }
             _ => return None,
         }
         Some(Vec::new())
     }
 
     fn click(&mut self, target: Target, _context: &Context) -> Vec<Effect> {
-        if let Target::Time(at) = target {
-            self.cursor.at = Some(at);
-        }
-        Vec::new()
+        if let Target::Time(at) = target { vec![Effect::SetCursor(Some(at))] } else { Vec::new() }
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {
@@ -99,7 +100,7 @@ impl View for ChartPage {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let serving = if area.height >= 16 { (area.height / 3).max(6) } else { 0 };
         let [chart, capacity] = Layout::vertical([Constraint::Fill(1), Constraint::Length(serving)]).areas(area);
-        let charts = Charts::new(context).at(self.cursor.at);
+        let charts = Charts::new(context);
         let values = charts.metric(frame, chart, self.metric, None);
         if serving > 0 {
             charts.serving(frame, capacity);

@@ -30,7 +30,7 @@ impl ClustersPage {
 
     fn open_selected(&self) -> Vec<Effect> {
         let index = self.selection.id().and_then(|index| usize::try_from(index).ok());
-        index.map(|index| vec![Effect::Close, Effect::SelectCluster(index)]).unwrap_or_default()
+        index.map(|index| vec![Effect::Home, Effect::SelectCluster(index)]).unwrap_or_default()
     }
 }
 
@@ -60,7 +60,7 @@ fn row<'a>(context: &Context, cluster: &'a ClusterState) -> Row<'a> {
 
 impl View for ClustersPage {
     fn hints(&self, _context: &Context) -> Vec<Hint> {
-        vec![(KeyAction::Open, "open"), (KeyAction::Back, "back"), (KeyAction::Export, "save")]
+        vec![(KeyAction::Open, "open"), (KeyAction::Export, "save")]
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {

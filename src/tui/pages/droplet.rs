@@ -166,6 +166,10 @@ fn details(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
 }
 
 impl View for DropletPage {
+    fn title(&self, context: &Context) -> Option<String> {
+        Some(self.member(context)?.droplet.name.clone())
+    }
+
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let is_possible = |kind: &&OperationKind| {
             let intent = Intent::of_key(kind.key, Some(self.id)).filter(|intent| intent.droplet() == Some(self.id));
@@ -174,7 +178,7 @@ impl View for DropletPage {
         let changes = OperationKind::ALL.into_iter().chain([OperationKind::REBOOT]).filter(is_possible);
         let changes = changes.map(|kind| (KeyAction::Operate(kind.key), kind.button));
         let others = [(KeyAction::Copy, "copy"), (KeyAction::ShorterRange, ""), (KeyAction::LongerRange, "time range")];
-        [(KeyAction::Back, "back"), (KeyAction::Ssh, "ssh"), (KeyAction::Logs, "logs")]
+        [(KeyAction::Ssh, "ssh"), (KeyAction::Logs, "logs")]
             .into_iter()
             .chain(time_hints(context).iter().copied())
             .chain(changes)

@@ -1,4 +1,4 @@
-//! The page of all droplets. The dashboard and the live page contain it, so that the same keys work on their droplets.
+//! The list of droplets. The overview and the live page contain it, so that the same keys work on their droplets.
 
 use ratatui::Frame;
 use ratatui::layout::Rect;
@@ -13,12 +13,12 @@ use crate::tui::widgets::{DropletTable, PanelGrid, RowSelection, droplet_records
 
 /// The list of droplets, with its selection.
 #[derive(Default)]
-pub struct DropletsPage {
+pub struct DropletList {
     selection: RowSelection,
     has_panels: bool,
 }
 
-impl DropletsPage {
+impl DropletList {
     #[must_use]
     pub fn new(selected: Option<DropletId>) -> Self {
         Self { selection: selected.map(|id| RowSelection::new(id.0)).unwrap_or_default(), has_panels: false }
@@ -42,15 +42,9 @@ impl DropletsPage {
     }
 }
 
-/// Returns the hint for the key that goes back.
-pub fn back_hint(context: &Context) -> Hint {
-    (KeyAction::Back, if context.filter.is_empty() { "back" } else { "clear filter" })
-}
-
-impl View for DropletsPage {
-    fn hints(&self, context: &Context) -> Vec<Hint> {
+impl View for DropletList {
+    fn hints(&self, _context: &Context) -> Vec<Hint> {
         vec![
-            back_hint(context),
             (KeyAction::Open, "details"),
             (KeyAction::Filter, "filter"),
             (KeyAction::Sort, "sort"),

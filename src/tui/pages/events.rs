@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use jiff::Timestamp;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Style;
@@ -21,7 +22,6 @@ use crate::tui::widgets::{Charts, RowSelection, TimeCursor, panel, scrollbar, va
 use crate::worker::{Event, EventKind};
 
 /// The page of events.
-#[derive(Default)]
 pub struct EventsPage {
     selection: RowSelection,
     cursor: TimeCursor,
@@ -69,16 +69,30 @@ fn matching<'a>(context: &'a Context) -> impl Iterator<Item = Cow<'a, Event>> {
 }
 
 impl EventsPage {
+    /// Starts at the cursor.
+    #[must_use]
+    pub fn new(context: &Context) -> Self {
+        let mut page = Self { selection: RowSelection::default(), cursor: TimeCursor::default() };
+        if context.settings.cursor.is_some() {
+            page.move_cursor(context.settings.cursor, &Context { filter: "", ..*context });
+        }
+        page
+    }
+
     fn selected<'a>(&self, context: &'a Context) -> Option<Cow<'a, Event>> {
         context.cluster.all_events().find(|event| Some(event.id) == self.selection.id())
     }
 
-    /// Selects the last event before the cursor.
-    fn select_at_cursor(&mut self, context: &Context) {
-        let event = matching(context).find(|event| self.cursor.at.is_none_or(|at| event.at <= at));
-        if let Some(event) = event {
+    /// Moves the cursor, and selects the last event before it.
+    fn move_cursor(&mut self, cursor: Option<Timestamp>, context: &Context) -> Vec<Effect> {
+        if let Some(event) = matching(context).find(|event| cursor.is_none_or(|at| event.at <= at)) {
             self.selection.select(event.id);
         }
+        vec![Effect::SetCursor(cursor)]
+    }
+
+    fn follow_selection(&self, context: &Context) -> Vec<Effect> {
+        vec![Effect::SetCursor(self.selected(context).map(|event| event.at))]
     }
 
     /// Draws the metrics of the load balancer, which are kept when droplets are deleted, and the number of droplets.
@@ -89,7 +103,7 @@ impl EventsPage {
             metrics.push(Metric::Cpu);
         }
         metrics.truncate(usize::from(area.height / CHART).saturating_sub(1));
-        let charts = Charts::new(context).at(self.cursor.at);
+        let charts = Charts::new(context);
         let places = Layout::vertical(vec![Constraint::Fill(1); metrics.len() + 1]).split(area);
         for (metric, place) in metrics.into_iter().zip(places.iter()) {
             let values = charts.without_times().metric(frame, *place, metric, None);
@@ -110,7 +124,6 @@ impl EventsPage {
 impl View for EventsPage {
     fn hints(&self, _context: &Context) -> Vec<Hint> {
         vec![
-            (KeyAction::Back, "back"),
             (KeyAction::Open, "details"),
             (KeyAction::Logs, "logs"),
             (KeyAction::Left, "cursor"),
@@ -128,39 +141,25 @@ impl View for EventsPage {
         match action {
             KeyAction::Open => Some(self.open_selected(context)),
             KeyAction::Filter => Some(vec![Effect::Show(Box::new(Filter::new(context)))]),
-            KeyAction::Left | KeyAction::Right => {
-                self.cursor.handle_key(action, context);
-                self.select_at_cursor(context);
-                Some(Vec::new())
-            }
-            _ => self.selection.handle_key(action, &ids).then(|| {
-                self.cursor.at = self.selected(context).map(|event| event.at);
-                Vec::new()
-            }),
+            KeyAction::Left | KeyAction::Right => Some(self.move_cursor(self.cursor.moved(action, context), context)),
+            _ => self.selection.handle_key(action, &ids).then(|| self.follow_selection(context)),
         }
     }
 
     fn click(&mut self, target: Target, context: &Context) -> Vec<Effect> {
         match target {
             Target::Row(id) if self.selection.select(id) => self.open_selected(context),
-            Target::Row(_) => {
-                self.cursor.at = self.selected(context).map(|event| event.at);
-                Vec::new()
-            }
-            Target::Time(at) => {
-                self.cursor.at = Some(at);
-                self.select_at_cursor(context);
-                Vec::new()
-            }
+            Target::Row(_) => self.follow_selection(context),
+            Target::Time(at) => self.move_cursor(Some(at), context),
             _ => Vec::new(),
         }
     }
 
     fn log_scope(&self, context: &Context) -> LogScope {
         // The cursor can also be between two events.
-        match self.selected(context).filter(|event| self.cursor.at.is_none_or(|at| at == event.at)) {
+        match self.selected(context).filter(|event| context.settings.cursor.is_none_or(|at| at == event.at)) {
             Some(event) => LogScope { droplet: event.kind.droplet(), moment: Some(event.at), ..LogScope::default() },
-            None => LogScope { moment: self.cursor.at, ..LogScope::default() },
+            None => LogScope { moment: context.settings.cursor, ..LogScope::default() },
         }
     }
 

@@ -4,7 +4,7 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::widgets::Paragraph;
 
-use super::droplets::{DropletsPage, back_hint};
+use super::droplets::DropletList;
 use crate::cluster::DropletId;
 use crate::keymap::KeyAction;
 use crate::live::Gauge;
@@ -23,13 +23,13 @@ const CHARTS: [(Gauge, u16); 4] =
 
 /// The live page.
 pub struct LivePage {
-    droplets: DropletsPage,
+    droplets: DropletList,
 }
 
 impl LivePage {
     #[must_use]
     pub fn new(selected: Option<DropletId>) -> Self {
-        Self { droplets: DropletsPage::new(selected) }
+        Self { droplets: DropletList::new(selected) }
     }
 }
 
@@ -45,7 +45,7 @@ impl View for LivePage {
             (KeyAction::Filter, "filter"),
             (KeyAction::Sort, "sort"),
         ];
-        [back_hint(context)].into_iter().chain(time_hints(context).iter().copied()).chain(demo).chain(rest).collect()
+        time_hints(context).iter().copied().chain(demo).chain(rest).collect()
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {

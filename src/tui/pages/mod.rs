@@ -1,37 +1,38 @@
-//! The pages, one file each. A new page needs its file with a line here, a line in [`open`], and a key binding.
+//! The tabs and their details, one file each.
 
 mod account;
 mod chart;
 mod clusters;
-mod dashboard;
 mod droplet;
 mod droplets;
 mod events;
 mod live;
+mod login;
 mod logs;
+mod overview;
 mod release;
 mod why;
 
 pub use account::AccountPage;
-pub use dashboard::Dashboard;
 pub use droplet::DropletPage;
+pub use login::LoginPage;
 pub use logs::LogsPage;
+pub use overview::Overview;
 
+use super::tab::Tab;
 use super::view::{Context, View};
 use crate::cluster::DropletId;
 
-/// Returns the page with this name in the key bindings.
+/// Returns the page of a tab. The first page is always open, and the logs need a request.
 #[must_use]
-pub fn open(name: &str, context: &Context, selected: Option<DropletId>) -> Option<Box<dyn View>> {
-    Some(match name {
-        "chart" => Box::new(chart::ChartPage::new(chart::first_metric(context))),
-        "droplets" => Box::<droplets::DropletsPage>::default(),
-        "live" => Box::new(live::LivePage::new(selected)),
-        "clusters" => Box::new(clusters::ClustersPage::new(context.settings.cluster)),
-        "events" => Box::new(events::EventsPage::default()),
-        "release" => Box::new(release::ReleasePage),
-        "why" => Box::new(why::WhyPage::default()),
-        _ => return None,
+pub fn open(tab: Tab, context: &Context, selected: Option<DropletId>) -> Option<Box<dyn View>> {
+    Some(match tab {
+        Tab::Live => Box::new(live::LivePage::new(selected)),
+        Tab::Events => Box::new(events::EventsPage::new(context)),
+        Tab::Release => Box::new(release::ReleasePage),
+        Tab::Why => Box::new(why::WhyPage::default()),
+        Tab::Clusters => Box::new(clusters::ClustersPage::new(context.settings.cluster)),
+        Tab::Overview | Tab::Account | Tab::Logs => return None,
     })
 }
 
@@ -41,19 +42,9 @@ mod tests {
 
     use crate::cluster::Problem;
     use crate::findings::{Finding, FindingKind};
-    use crate::keymap::{KeyAction, Keymap};
     use crate::tui::fixtures::{self, Fixture};
     use crate::tui::widgets::Autoscaler;
     use crate::tui::{App, Options};
-
-    #[test]
-    fn every_key_for_a_page_opens_one() {
-        let app = fixtures::app(Fixture::new(3));
-        for binding in Keymap::default().bindings() {
-            let KeyAction::Page(name) = binding.action else { continue };
-            assert!(super::open(name, &app.context(), None).is_some(), "{name}");
-        }
-    }
 
     #[test]
     fn a_suggested_command_selects_the_cluster_on_the_screen() {

@@ -253,11 +253,7 @@ impl View for ReleasePage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let can_undo = context.cluster.observation.as_deref().and_then(Deployment::undo).is_some();
         let take_back = can_undo.then_some((KeyAction::TakeBack, "take back"));
-        [(KeyAction::Back, "back"), (KeyAction::NewRelease, "release")]
-            .into_iter()
-            .chain(take_back)
-            .chain([(KeyAction::Page("events"), "events")])
-            .collect()
+        [(KeyAction::NewRelease, "new release")].into_iter().chain(take_back).collect()
     }
 
     fn handle_key(&mut self, _action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {

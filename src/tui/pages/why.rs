@@ -273,12 +273,7 @@ fn lines(context: &Context, width: u16) -> Vec<Line<'static>> {
 
 impl View for WhyPage {
     fn hints(&self, _context: &Context) -> Vec<Hint> {
-        vec![
-            (KeyAction::Back, "back"),
-            (KeyAction::Limits, "limits"),
-            (KeyAction::Down, "scroll"),
-            (KeyAction::Export, "save"),
-        ]
+        vec![(KeyAction::Limits, "limits"), (KeyAction::Down, "scroll"), (KeyAction::Export, "save")]
     }
 
     fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {

@@ -43,23 +43,17 @@ struct Heading<'a> {
 }
 
 impl<'a> Charts<'a> {
-    /// Charts without a cursor.
+    /// Charts of the selected period.
     #[must_use]
     pub fn new(context: &'a Context<'a>) -> Self {
         let ends_now = stale_for(context.cluster, context.now).is_none();
-        Self { context, period: Period::new(context), cursor: None, has_times: true, ends_now }
+        Self { context, period: Period::new(context), cursor: context.settings.cursor, has_times: true, ends_now }
     }
 
     /// Shows this period instead of that of the metrics.
     #[must_use]
     pub fn over(self, period: Period) -> Self {
-        Self { period, ends_now: false, ..self }
-    }
-
-    /// Shows the values at this time.
-    #[must_use]
-    pub fn at(self, cursor: Option<Timestamp>) -> Self {
-        Self { cursor, ..self }
+        Self { period, cursor: None, ends_now: false, ..self }
     }
 
     /// Leaves out the times, because another chart is below.

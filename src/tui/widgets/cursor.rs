@@ -1,4 +1,4 @@
-//! The cursor of the charts on a page. It is a time, so that it stays on its value while the charts move on.
+//! The cursor of all charts. It is a time, so that it stays on its value while the charts move on.
 
 use jiff::Timestamp;
 use ratatui::layout::Rect;
@@ -10,20 +10,19 @@ use crate::tui::view::{Context, Target};
 /// The keys for a page move the cursor by this part of the chart.
 const PAGE: usize = 10;
 
-/// A time in the charts of a page.
+/// Moves the cursor by the columns of the chart that was drawn last.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TimeCursor {
-    /// The selected time, if there is one.
-    pub at: Option<Timestamp>,
     columns: usize,
 }
 
 impl TimeCursor {
-    /// Moves it.
-    pub fn handle_key(&mut self, action: KeyAction, context: &Context) {
+    /// Returns the time to which a key moves it.
+    #[must_use]
+    pub fn moved(self, action: KeyAction, context: &Context) -> Option<Timestamp> {
         let period = Period::new(context);
         // Without a cursor, the newest column is shown.
-        let here = self.at.and_then(|at| period.column_of(at, self.columns)).unwrap_or(self.columns);
+        let here = context.settings.cursor.and_then(|at| period.column_of(at, self.columns)).unwrap_or(self.columns);
         let page = (self.columns / PAGE).max(1);
         let column = match action {
             KeyAction::Left => here.saturating_sub(1),
@@ -33,7 +32,7 @@ impl TimeCursor {
             KeyAction::First => 0,
             _ => self.columns,
         };
-        self.at = period.start_of(column, self.columns);
+        period.start_of(column, self.columns)
     }
 
     /// Makes the times of a chart clickable, and notes how many there are.

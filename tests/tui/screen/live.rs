@@ -315,9 +315,9 @@ fn the_dashboard_stays_live_after_the_page() {
     screen.press(KeyCode::Esc);
     for size in [(80, 24), (120, 36), (200, 60)] {
         screen.resize(size.0, size.1);
-        screen.expect(" live ");
         screen.expect("! web003  convert 56% CPU");
     }
+    screen.expect(" live ");
     snapshot("live_dashboard_200x60", &screen);
 }
 

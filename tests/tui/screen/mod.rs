@@ -21,6 +21,7 @@ mod logs;
 mod pages;
 mod reboot;
 mod release;
+mod tabs;
 
 /// The app on a screen of a certain size.
 pub struct Screen {

@@ -204,14 +204,13 @@ impl LogsPage {
 }
 
 impl View for LogsPage {
-    fn hints(&self, context: &Context) -> Vec<Hint> {
+    fn hints(&self, _context: &Context) -> Vec<Hint> {
         let follow = match (self.scope.moment, &self.selection) {
             (Some(_), _) => (KeyAction::Last, "follow"),
             (None, Some(_)) => (KeyAction::Pause, "follow"),
             (None, None) => (KeyAction::Pause, "pause"),
         };
         vec![
-            (KeyAction::Back, if context.filter.is_empty() { "back" } else { "clear filter" }),
             (KeyAction::Filter, "filter"),
             (KeyAction::OnlyErrors, if self.scope.has_only_errors { "all lines" } else { "errors" }),
             (KeyAction::LogDroplet, "droplet"),
@@ -225,7 +224,6 @@ impl View for LogsPage {
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         self.apply_filter(context);
         match (action, self.scope.moment) {
-            (KeyAction::Logs, _) => return Some(vec![Effect::Close]),
             (KeyAction::Open, _) => return Some(self.open_current()),
             (KeyAction::Filter, _) => return Some(vec![Effect::Show(Box::new(Filter::new(context)))]),
             (KeyAction::LogDroplet, _) => return Some(vec![Effect::Show(Box::new(self.choose_droplet(context)))]),

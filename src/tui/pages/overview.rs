@@ -8,8 +8,8 @@ use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
-use super::chart::ChartPage;
-use super::droplets::{DropletsPage, back_hint};
+use super::chart::{LargeChart, first_metric};
+use super::droplets::DropletList;
 use super::events::event_line;
 use crate::cluster::{DropletId, Metric};
 use crate::keymap::KeyAction;
@@ -52,9 +52,16 @@ const MIN_HEIGHT_WITH_PANELS: u16 = 48;
 const ABOVE_PANELS: u16 = 20;
 const BELOW_PANELS: u16 = 10;
 
-/// The dashboard.
-pub struct Dashboard {
-    droplets: DropletsPage,
+/// The overview.
+pub struct Overview {
+    droplets: DropletList,
+    enlarged: Option<Enlarged>,
+}
+
+/// A panel that fills the page.
+enum Enlarged {
+    Droplets,
+    Chart(LargeChart),
 }
 
 /// The areas of the panels. Those without room are empty.
@@ -117,26 +124,45 @@ fn panel_grid(area: Rect, context: &Context, count: usize) -> Option<PanelGrid> 
     has_panels.then(|| PanelGrid::new(count, area.width, area.height - ABOVE_PANELS - BELOW_PANELS))?
 }
 
-impl Dashboard {
+impl Overview {
     #[must_use]
     pub fn new(selected: Option<DropletId>) -> Self {
-        Self { droplets: DropletsPage::new(selected) }
+        Self { droplets: DropletList::new(selected), enlarged: None }
+    }
+
+    /// Returns the panel that gets the keys.
+    fn focused(&mut self) -> &mut dyn View {
+        match &mut self.enlarged {
+            Some(Enlarged::Chart(chart)) => chart,
+            Some(Enlarged::Droplets) | None => &mut self.droplets,
+        }
+    }
+
+    fn enlarged(&self) -> Option<&dyn View> {
+        self.enlarged.as_ref().map(|enlarged| match enlarged {
+            Enlarged::Droplets => &self.droplets as &dyn View,
+            Enlarged::Chart(chart) => chart,
+        })
     }
 }
 
-impl View for Dashboard {
+impl View for Overview {
+    fn title(&self, context: &Context) -> Option<String> {
+        Some(self.enlarged()?.title(context).unwrap_or_else(|| "Droplets".to_owned()))
+    }
+
     fn hints(&self, context: &Context) -> Vec<Hint> {
+        if let Some(enlarged) = self.enlarged() {
+            return enlarged.hints(context);
+        }
         let is_watched = context.cluster.group.is_some();
-        let back = (is_watched || !context.filter.is_empty()).then(|| back_hint(context));
         let auto = if context.cluster.auto { "stop auto" } else { "start auto" };
         let hints = [
             (KeyAction::Operate("up"), "scale up"),
             (KeyAction::Operate("down"), "scale down"),
             (KeyAction::ToggleAuto, auto),
-            (KeyAction::Page("live"), "live"),
-            (KeyAction::Page("why"), "why"),
-            (KeyAction::Page("events"), "events"),
-            (KeyAction::Logs, "logs"),
+            (KeyAction::Open, "details"),
+            (KeyAction::Page("clusters"), "clusters"),
             (KeyAction::Account, "account"),
             (KeyAction::Page("droplets"), "droplets"),
             (KeyAction::Page("chart"), "chart"),
@@ -144,25 +170,33 @@ impl View for Dashboard {
             (KeyAction::LongerRange, "time range"),
         ];
         let is_useful = |(action, _): &Hint| match action {
+            KeyAction::Page("clusters") => context.state.clusters.len() > 1,
             KeyAction::Account => !is_watched && context.state.account.is_some(),
             action => !is_watched || !action.needs_configuration(),
         };
-        back.into_iter().chain(hints.into_iter().filter(is_useful)).collect()
+        hints.into_iter().filter(is_useful).collect()
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
-        self.droplets.handle_key(action, context)
+        self.enlarged = match (action, &self.enlarged) {
+            (KeyAction::Page("droplets"), Some(Enlarged::Droplets))
+            | (KeyAction::Page("chart"), Some(Enlarged::Chart(_))) => None,
+            (KeyAction::Page("droplets"), _) => Some(Enlarged::Droplets),
+            (KeyAction::Page("chart"), _) => Some(Enlarged::Chart(LargeChart::new(first_metric(context)))),
+            _ => return self.focused().handle_key(action, context),
+        };
+        Some(Vec::new())
     }
 
     fn click(&mut self, target: Target, context: &Context) -> Vec<Effect> {
-        match target {
-            Target::Chart(metric) => vec![Effect::Open(Box::new(ChartPage::new(metric)))],
-            _ => self.droplets.click(target, context),
-        }
+        let Target::Chart(metric) = target else { return self.focused().click(target, context) };
+        self.enlarged = Some(Enlarged::Chart(LargeChart::new(metric)));
+        Vec::new()
     }
 
-    fn log_scope(&self, _context: &Context) -> LogScope {
-        LogScope::default()
+    fn log_scope(&self, context: &Context) -> LogScope {
+        let all = LogScope { moment: context.settings.cursor, ..LogScope::default() };
+        self.enlarged().map_or(all, |enlarged| enlarged.log_scope(context))
     }
 
     fn droplet(&self) -> Option<DropletId> {
@@ -174,14 +208,17 @@ impl View for Dashboard {
     }
 
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {
-        self.droplets.copy(context)
+        self.enlarged().unwrap_or(&self.droplets).copy(context)
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {
-        self.droplets.export(context)
+        self.enlarged().unwrap_or(&self.droplets).export(context)
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+        if self.enlarged.is_some() {
+            return self.focused().draw(frame, area, context);
+        }
         let table = DropletTable::new(context);
         let mut lines = status_lines(&Autoscaler::new(context), area.width);
         lines.extend(notices(context, None, MAX_NOTICES));

@@ -1,0 +1,143 @@
+//! Moves between tabs. The first page stays open below the others, and only details open in front of a tab.
+
+use super::{App, Page};
+use crate::cluster::DropletId;
+use crate::keymap::KeyAction;
+use crate::logs::LogBatch;
+use crate::tui::header::Place;
+use crate::tui::pages::{self, LoginPage, LogsPage, Overview};
+use crate::tui::tab::Tab;
+use crate::tui::view::{Effect, LogScope, Task, View};
+
+impl App {
+    pub(super) fn tab(&self) -> Tab {
+        self.page().map(|page| page.tab).unwrap_or_default()
+    }
+
+    fn has_details(&self) -> bool {
+        matches!(&self.pages[..], [.., below, top] if below.tab == top.tab)
+    }
+
+    /// Returns true if the first page is shown as it starts.
+    pub(super) fn is_home(&self) -> bool {
+        matches!(&self.pages[..], [only] if only.view.title(&self.context()).is_none())
+    }
+
+    pub(super) fn place(&self) -> Place {
+        let (context, tab) = (self.context(), self.tab());
+        let exists = |tab: &Tab| match tab {
+            Tab::Clusters => !context.state.clusters.is_empty(),
+            Tab::Account => context.state.account.is_some(),
+            _ => context.cluster.group.is_none() || !tab.action().needs_configuration(),
+        };
+        let level = if Tab::OF_CLUSTER.contains(&tab) { &Tab::OF_CLUSTER[..] } else { &Tab::ABOVE_CLUSTERS };
+        let detail = self.page().and_then(|page| page.view.title(&context));
+        Place { tabs: level.iter().copied().filter(exists).collect(), tab, detail }
+    }
+
+    fn selected_droplet(&self) -> Option<DropletId> {
+        self.pages.iter().rev().find_map(|page| page.view.droplet())
+    }
+
+    /// Closes everything but the first page, which takes over the selection. Then opens this view.
+    fn replace_tab(&mut self, tab: Tab, view: Option<Box<dyn View>>) {
+        if tab != self.tab() {
+            self.previous_tab = self.tab();
+        }
+        let selected = self.selected_droplet();
+        self.pages.truncate(1);
+        if let Some(first) = self.pages.first_mut().filter(|first| first.tab == Tab::Overview) {
+            first.view = Box::new(Overview::new(selected));
+        }
+        self.pages.extend(view.map(|view| Page::new(tab, view)));
+    }
+
+    pub(super) fn go_home(&mut self) {
+        self.shared.settings.cursor = None;
+        self.replace_tab(self.pages.first().map(|first| first.tab).unwrap_or_default(), None);
+    }
+
+    /// Shows a tab, and logs in to the droplets if it needs that.
+    pub(super) fn open_tab(&mut self, tab: Tab) {
+        match tab {
+            Tab::Logs => return self.show_logs(self.log_scope()),
+            Tab::Account if self.pages.first().is_some_and(|first| first.tab != tab) => {
+                return self.apply(self.toggle_account());
+            }
+            Tab::Live => self.start_live(),
+            _ => {}
+        }
+        let view = pages::open(tab, &self.context(), self.selected_droplet());
+        self.replace_tab(tab, view);
+    }
+
+    /// Shows a tab without logging in to any droplet.
+    pub(in crate::tui) fn browse_to(&mut self, tab: Tab) {
+        if tab == self.tab() && self.has_details() {
+            self.pages.pop();
+        } else if tab == Tab::Logs || (tab == Tab::Live && self.shared.live.is_none()) {
+            if tab != self.tab() {
+                self.replace_tab(tab, Some(Box::new(LoginPage::new(tab, self.log_scope()))));
+            }
+        } else {
+            self.open_tab(tab);
+        }
+    }
+
+    /// Does what the key of a tab does. Pressed again, it returns to the previous tab.
+    pub(super) fn toggle_tab(&mut self, tab: Tab) {
+        if tab != self.tab() {
+            self.open_tab(tab);
+        } else if self.has_details() || tab == Tab::Overview {
+            self.browse_to(tab);
+        } else {
+            self.browse_to(self.previous_tab);
+        }
+    }
+
+    pub(super) fn next_tab(&mut self, is_forward: bool) {
+        let Place { tabs, tab, .. } = self.place();
+        let step = if is_forward { 1 } else { tabs.len().saturating_sub(1) };
+        if let Some(index) = tabs.iter().position(|other| *other == tab) {
+            self.browse_to(tabs[(index + step) % tabs.len()]);
+        }
+    }
+
+    /// Returns the label and the effects of the key that goes back. Two presses always reach the first page.
+    pub(super) fn way_back(&self) -> Option<(&'static str, Vec<Effect>)> {
+        let context = self.context();
+        let home = ("back", vec![Effect::Home]);
+        Some(match &self.pages[..] {
+            _ if self.last_action == Some(KeyAction::Back) && !self.is_home() => home,
+            _ if !context.filter.is_empty() => ("clear filter", vec![Effect::SetFilter(String::new())]),
+            [_] if context.settings.cursor.is_some() => ("now", vec![Effect::SetCursor(None)]),
+            _ if self.has_details() => ("back", vec![Effect::Close]),
+            _ if !self.is_home() => home,
+            [first] if first.tab == Tab::Account && context.state.clusters.is_empty() => return None,
+            _ => context.cluster.group.as_ref().map(|_| ("back", self.toggle_account()))?,
+        })
+    }
+
+    fn log_scope(&self) -> LogScope {
+        self.page().map(|page| page.view.log_scope(&self.context())).unwrap_or_default()
+    }
+
+    pub(super) fn show_logs(&mut self, scope: LogScope) {
+        // The page has a pause of its own.
+        if self.shared.is_paused {
+            self.set_paused(false);
+        }
+        let filter = self.page().filter(|page| page.tab == Tab::Logs).map(|page| page.filter.clone());
+        let (view, request) = LogsPage::open(scope, &self.context());
+        self.replace_tab(Tab::Logs, Some(Box::new(view)));
+        self.apply(vec![Effect::SetFilter(filter.unwrap_or_default()), Task::ReadLogs(Some(request)).into()]);
+        self.reads_logs = true;
+    }
+
+    /// Passes logs to their page.
+    pub fn add_logs(&mut self, batch: LogBatch) {
+        if let Some(page) = self.pages.iter_mut().find(|page| page.tab == Tab::Logs) {
+            page.view.add_logs(batch);
+        }
+    }
+}

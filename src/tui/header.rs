@@ -1,0 +1,151 @@
+//! The first row: the cluster and its health, the tabs, and whether it scales. What does not fit gets shorter, or is left out.
+
+use ratatui::Frame;
+use ratatui::layout::Rect;
+use ratatui::style::{Style, Stylize};
+use ratatui::text::{Line, Span};
+
+use super::format::{age, fit, fit_name, monthly};
+use super::status::{Status, stale_for};
+use super::tab::Tab;
+use super::view::{Context, Target};
+use super::widgets::live::live_status;
+use crate::cluster::GroupId;
+use crate::keymap::KeyContext;
+use crate::worker::ConnectionState;
+
+/// The columns of a name at most.
+const MAX_NAME: usize = 20;
+
+/// Where the user is.
+pub struct Place {
+    pub tabs: Vec<Tab>,
+    pub tab: Tab,
+    /// What is open in front of the tab.
+    pub detail: Option<String>,
+}
+
+/// How the other tabs are written, from the widest form to the narrowest.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TabForm {
+    Spaced,
+    Tight,
+    WithoutKeys,
+    Hidden,
+}
+
+/// Draws the header. It always shows the latest state, even if the display is paused.
+pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, place: &Place) {
+    let (cluster, mut mode) = (describe_cluster(context), describe_mode(context));
+    let room = usize::from(area.width).saturating_sub(cluster.width() + mode.width());
+    let width = |tabs: &[(Tab, Line)]| tabs.iter().map(|(_, line)| line.width()).sum::<usize>();
+    let forms = [TabForm::Spaced, TabForm::Tight, TabForm::WithoutKeys].map(|form| tabs(context, place, form));
+    let tabs = forms.into_iter().find(|it| width(it) <= room).unwrap_or_else(|| tabs(context, place, TabForm::Hidden));
+    let mut room = room.saturating_sub(width(&tabs));
+    for extra in extras(context) {
+        let Some(left) = room.checked_sub(extra.width()) else { break };
+        mode.spans.insert(0, extra);
+        room = left;
+    }
+    let mut rest = Rect { width: area.width.saturating_sub(columns(&mode)), ..area };
+    frame.render_widget(mode.right_aligned(), area);
+    let above = place.tabs.iter().all(|tab| Tab::OF_CLUSTER.contains(tab)).then(|| level_above(context)).flatten();
+    for (tab, line) in [(above, cluster)].into_iter().chain(tabs.into_iter().map(|(tab, line)| (Some(tab), line))) {
+        let used = Rect { width: columns(&line).min(rest.width), ..rest };
+        frame.render_widget(line, used);
+        context.target(used, tab.map_or(Target::Nothing, Target::Tab));
+        rest = Rect { x: used.right(), width: rest.width - used.width, ..rest };
+    }
+}
+
+fn columns(line: &Line) -> u16 {
+    u16::try_from(line.width()).unwrap_or(u16::MAX)
+}
+
+/// Returns the tab that lists this cluster among others.
+fn level_above(context: &Context) -> Option<Tab> {
+    let has_others = context.state.clusters.len() > 1 && context.cluster.group.is_none();
+    has_others.then_some(Tab::Clusters).or(context.state.account.as_ref().map(|_| Tab::Account))
+}
+
+fn tabs(context: &Context, place: &Place, form: TabForm) -> Vec<(Tab, Line<'static>)> {
+    let theme = context.theme();
+    let gap = if form == TabForm::Spaced { "  " } else { "" };
+    let current = place.tabs.iter().position(|tab| *tab == place.tab);
+    let line = |(index, tab): (usize, &Tab)| {
+        let spans = if Some(index) == current {
+            let detail = place.detail.as_ref().map(|detail| format!(" › {}", fit_name(detail, MAX_NAME)));
+            let title = Span::styled(format!(" {}{} ", tab.title(), detail.unwrap_or_default()), theme.selected).bold();
+            vec![if index == 0 && gap.is_empty() { " " } else { gap }.into(), title]
+        } else if form == TabForm::Hidden {
+            return None;
+        } else {
+            let key = context.key(KeyContext::Page, tab.action());
+            let key = if key.is_empty() || form == TabForm::WithoutKeys { String::new() } else { format!("{key} ") };
+            let is_logged_in = *tab == Tab::Live && context.live.is_some();
+            vec![
+                format!("{gap} {key}").bold(),
+                Span::styled(tab.title(), if is_logged_in { theme.ok } else { theme.label }),
+            ]
+        };
+        Some((*tab, Line::from(spans)))
+    };
+    place.tabs.iter().enumerate().filter_map(line).collect()
+}
+
+/// Returns the name of the cluster, its health, and why that may be outdated.
+fn describe_cluster(context: &Context) -> Line<'static> {
+    let (theme, cluster, usage) = (context.theme(), context.cluster, &context.state.usage);
+    let name = match &cluster.group {
+        Some(group) if group.id != GroupId::Account => format!("account / {}", fit(&group.name, MAX_NAME)),
+        Some(group) => fit(&group.name, MAX_NAME),
+        None => fit(&cluster.spec.name, MAX_NAME),
+    };
+    let mut spans = vec![format!(" {name} ").bold().reversed(), " ".into(), Status::of_cluster(cluster).span(theme)];
+    if let Some(stale) = stale_for(cluster, context.now) {
+        spans.push(Span::styled(format!("  data from {} ago", age(stale)), theme.warning).bold());
+    }
+    if u64::from(usage.hour_left) * 10 < u64::from(usage.hour_limit) {
+        spans.push(Span::styled(format!("  {} API requests left", usage.hour_left), theme.warning));
+    }
+    spans.into()
+}
+
+fn badge(text: &'static str, style: Style) -> Span<'static> {
+    Span::styled(text, style).bold().reversed()
+}
+
+/// Returns whether the screen stands still, and whether the cluster scales.
+fn describe_mode(context: &Context) -> Line<'static> {
+    let (theme, cluster) = (context.theme(), context.cluster);
+    let mut spans = Vec::new();
+    if context.is_paused {
+        spans.extend(live_status(context).into_iter().chain([badge(" PAUSED ", theme.warning)]));
+    }
+    spans.push(match (context.state.read_only, context.state.dry_run, cluster.auto) {
+        _ if cluster.group.is_some() => badge(" WATCHING ", theme.label),
+        (_, true, _) => badge(" DRY RUN ", theme.warning),
+        (true, ..) => badge(" READ-ONLY ", theme.warning),
+        (.., true) if matches!(cluster.connection, ConnectionState::Failing { .. }) => {
+            badge(" AUTO WAITS ", theme.warning)
+        }
+        (.., true) => badge(" AUTO ON ", theme.ok),
+        (.., false) => match cluster.observation.as_ref().and_then(|seen| seen.scaled_by()) {
+            Some(scaler) => Span::styled(format!(" auto on ({})", fit(&scaler.host, MAX_NAME)), theme.ok),
+            None => " auto off here".into(),
+        },
+    });
+    // The configured clusters go on scaling behind this page.
+    let scaled = context.state.clusters.iter().find(|other| other.auto && cluster.group.is_some());
+    spans.extend(scaled.map(|it| Span::styled(format!(" {} autoscales ", fit(&it.spec.name, MAX_NAME)), theme.ok)));
+    spans.into()
+}
+
+/// Returns what is shown if there is room, the most important first.
+fn extras(context: &Context) -> impl Iterator<Item = Span<'static>> {
+    let theme = context.theme();
+    let demo = context.state.demo.then(|| badge(" DEMO ", theme.capacity));
+    let cost = context.cluster.observation.as_ref().map(|seen| format!(" droplets {}/mo ", monthly(&seen.cost())));
+    let live = live_status(context).filter(|_| !context.is_paused);
+    demo.into_iter().chain(live).chain(cost.map(|cost| Span::styled(cost, theme.label)))
+}

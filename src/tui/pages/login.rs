@@ -1,0 +1,69 @@
+//! Stands in for a tab that needs SSH, until the user allows that.
+
+use ratatui::Frame;
+use ratatui::layout::{Constraint, Rect};
+use ratatui::style::Stylize;
+use ratatui::text::{Line, Span};
+use ratatui::widgets::Paragraph;
+
+use crate::cluster::plural;
+use crate::keymap::{KeyAction, KeyContext};
+use crate::ssh::check_running;
+use crate::tui::format::date;
+use crate::tui::tab::Tab;
+use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
+use crate::tui::widgets::wrap;
+
+const TEXT_WIDTH: u16 = 64;
+
+pub struct LoginPage {
+    tab: Tab,
+    /// What the previous tab has selected.
+    scope: LogScope,
+}
+
+impl LoginPage {
+    #[must_use]
+    pub fn new(tab: Tab, scope: LogScope) -> Self {
+        Self { tab, scope }
+    }
+
+    /// Returns what the tab shows, and the question.
+    fn describe(&self, context: &Context) -> [String; 2] {
+        let members = context.cluster.observation.iter().flat_map(|observation| &observation.members);
+        let all = || plural(members.filter(|member| check_running(&member.droplet).is_ok()).count(), "droplet");
+        let only = self.scope.droplet.filter(|_| self.tab == Tab::Logs).and_then(|id| context.member(id));
+        let shown = match (self.tab, self.scope.moment) {
+            (Tab::Live, _) => "This tab shows each droplet's CPU, memory, disks and programs, every second.".to_owned(),
+            (_, None) => "This tab follows the logs.".to_owned(),
+            (_, Some(at)) => format!("This tab shows the logs up to {}.", date(at, &context.options.zone)),
+        };
+        [format!("Log in to {} over SSH?", only.map_or_else(all, |member| member.droplet.name.clone())), shown]
+    }
+}
+
+impl View for LoginPage {
+    fn hints(&self, _context: &Context) -> Vec<Hint> {
+        vec![(KeyAction::Open, "log in")]
+    }
+
+    fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {
+        (action == KeyAction::Open || action == self.tab.action()).then(|| vec![Effect::OpenTab(self.tab)])
+    }
+
+    fn log_scope(&self, _context: &Context) -> LogScope {
+        self.scope
+    }
+
+    fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+        let [question, shown] = self.describe(context);
+        let key = context.key(KeyContext::Page, KeyAction::Open);
+        let button = Span::styled(format!(" Log in ({key}) "), context.theme().selected);
+        let lines = [question.bold().into(), Line::default(), shown.into(), Line::default(), button.into()];
+        let lines: Vec<Line> = lines.iter().flat_map(|line| wrap(line, TEXT_WIDTH.min(area.width))).collect();
+        let height = u16::try_from(lines.len()).unwrap_or(u16::MAX);
+        let area = area.centered(Constraint::Length(TEXT_WIDTH), Constraint::Length(height));
+        frame.render_widget(Paragraph::new(lines).centered(), area);
+        context.target(area.rows().next_back().unwrap_or_default(), Target::Key(KeyAction::Open));
+    }
+}

@@ -1,0 +1,57 @@
+//! The tabs of a cluster, and the two above all clusters.
+
+use crate::keymap::KeyAction;
+
+/// A page in the header. One replaces the other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Tab {
+    #[default]
+    Overview,
+    Live,
+    Logs,
+    Events,
+    Release,
+    Why,
+    Clusters,
+    Account,
+}
+
+impl Tab {
+    pub const OF_CLUSTER: [Self; 6] = [Self::Overview, Self::Live, Self::Logs, Self::Events, Self::Release, Self::Why];
+    pub const ABOVE_CLUSTERS: [Self; 2] = [Self::Clusters, Self::Account];
+
+    #[must_use]
+    pub fn title(self) -> &'static str {
+        match self {
+            Self::Overview => "Overview",
+            Self::Live => "Live",
+            Self::Logs => "Logs",
+            Self::Events => "Events",
+            Self::Release => "Release",
+            Self::Why => "Why",
+            Self::Clusters => "Clusters",
+            Self::Account => "Account",
+        }
+    }
+
+    /// Returns the action of its key.
+    #[must_use]
+    pub fn action(self) -> KeyAction {
+        match self {
+            Self::Overview => KeyAction::Page("overview"),
+            Self::Live => KeyAction::Page("live"),
+            Self::Logs => KeyAction::Logs,
+            Self::Events => KeyAction::Page("events"),
+            Self::Release => KeyAction::Page("release"),
+            Self::Why => KeyAction::Page("why"),
+            Self::Clusters => KeyAction::Page("clusters"),
+            Self::Account => KeyAction::Account,
+        }
+    }
+
+    /// Returns the tab that a key opens.
+    #[must_use]
+    pub fn of(action: KeyAction) -> Option<Self> {
+        Self::OF_CLUSTER.into_iter().chain(Self::ABOVE_CLUSTERS).find(|tab| tab.action() == action)
+    }
+}

@@ -1,0 +1,120 @@
+//! The tabs: where keys and clicks lead, and what carries over.
+
+use super::*;
+
+const TABS: [(&str, &str); 6] =
+    [("i", "Overview"), ("p", "Live"), ("T", "Logs"), ("e", "Events"), ("R", "Release"), ("w", "Why")];
+
+/// Returns the highlighted part of the header.
+fn place(screen: &Screen) -> String {
+    let (buffer, selected) = (screen.buffer(), Theme::default().selected);
+    let header = buffer.content.iter().take(buffer.area.width.into());
+    header
+        .filter(|cell| Some(cell.bg) == selected.bg)
+        .map(ratatui::buffer::Cell::symbol)
+        .collect::<String>()
+        .trim()
+        .to_owned()
+}
+
+fn logs_in(tasks: &[Task]) -> bool {
+    tasks.iter().any(|task| matches!(task, Task::ReadLive(Some(_)) | Task::ReadLogs(Some(_)) | Task::Ssh(_)))
+}
+
+fn press(screen: &mut Screen, key: char) -> Vec<Task> {
+    screen.press(match key {
+        '\r' => KeyCode::Enter,
+        '\x1b' => KeyCode::Esc,
+        key => KeyCode::Char(key),
+    })
+}
+
+#[test]
+fn the_header_names_the_tab_and_the_keys_of_the_others() {
+    for size in [(80, 24), (120, 36), (200, 60)] {
+        let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), size);
+        for (key, name) in TABS {
+            screen.keys(key);
+            assert_eq!(place(&screen), name);
+            TABS.iter()
+                .filter(|(other, _)| *other != key)
+                .for_each(|(key, name)| screen.expect(&format!("{key} {name}")));
+        }
+    }
+    let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), (50, 12));
+    screen.keys("j");
+    screen.press(KeyCode::Enter);
+    assert_eq!(place(&screen), "Overview › web001");
+}
+
+#[test]
+fn moving_through_the_tabs_logs_in_nowhere() {
+    let mut screen = Screen::with(Fixture::new(3).build(), Options { mouse: true, ..fixtures::options() }, (120, 36));
+    for (_, name) in TABS.into_iter().cycle().skip(1).take(6) {
+        assert!(!logs_in(&screen.keys(">")));
+        assert_eq!(place(&screen), name);
+    }
+    for (_, name) in TABS.into_iter().rev() {
+        assert!(!logs_in(&screen.keys("<")));
+        assert_eq!(place(&screen), name);
+    }
+    for (tab, key) in [("T Logs", '\r'), ("p Live", 'p')] {
+        assert!(!logs_in(&screen.click(tab)));
+        screen.expect("Log in to 3 droplets over SSH?");
+        assert!(logs_in(&press(&mut screen, key)));
+    }
+    assert!(!logs_in(&screen.keys(">")), "the logs ask each time");
+    screen.keys("<");
+    screen.expect_absent("Log in");
+}
+
+#[test]
+fn two_presses_of_escape_reach_the_overview_after_any_keys() {
+    let keys: Vec<char> = "ipTeRwcfo<>jh\r/\x1b".chars().collect();
+    for seed in 0..100 {
+        let (mut random, mut screen) =
+            (fastrand::Rng::with_seed(seed), Screen::with(two_clusters(), fixtures::options(), (80, 24)));
+        let mut typed = String::new();
+        for _ in 0..8 {
+            let key = random.choice(&keys).unwrap();
+            typed.push(*key);
+            press(&mut screen, *key);
+            if screen.text().contains("Filter: ") {
+                "web\r".chars().for_each(|key| drop(press(&mut screen, key)));
+            }
+        }
+        // What is in front of a page closes first.
+        if !screen.text().contains("q quit") {
+            screen.press(KeyCode::Esc);
+        }
+        screen.press(KeyCode::Esc);
+        screen.press(KeyCode::Esc);
+        assert_eq!(place(&screen), "Overview", "after {typed:?}");
+    }
+}
+
+#[test]
+fn the_key_of_the_open_tab_returns_to_the_previous_one() {
+    let mut screen = Screen::new(Fixture::new(3));
+    for (keys, expected) in
+        [("ee", "Overview"), ("eTT", "Events"), ("c", "Overview › Load per vCPU"), ("ff", "Overview")]
+    {
+        screen.keys(keys);
+        assert_eq!(place(&screen), expected, "after {keys}");
+    }
+}
+
+#[test]
+fn selection_and_cursor_carry_over() {
+    let mut screen = Screen::new(Fixture::new(3));
+    screen.keys("jpjew>");
+    assert!(matches!(&screen.keys("S")[..], [Task::Ssh(droplet)] if droplet.name == "web002"));
+    screen.keys("ejjji");
+    screen.expect("Droplets 2 ");
+    screen.keys("<<<");
+    screen.press(KeyCode::Enter);
+    screen.expect("11:35");
+    screen.keys("ni");
+    screen.press(KeyCode::Esc);
+    screen.expect("Droplets 3 ");
+}
