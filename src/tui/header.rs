@@ -41,7 +41,7 @@ pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, place: &Pla
     let width = |tabs: &[(Tab, Line)]| tabs.iter().map(|(_, line)| line.width()).sum::<usize>();
     let forms = [TabForm::Spaced, TabForm::Tight, TabForm::WithoutKeys].map(|form| tabs(context, place, form));
     let tabs = forms.into_iter().find(|it| width(it) <= room).unwrap_or_else(|| tabs(context, place, TabForm::Hidden));
-    let mut room = room.saturating_sub(width(&tabs));
+    let mut room = room.saturating_sub(width(&tabs) + 1);
     for extra in extras(context) {
         let Some(left) = room.checked_sub(extra.width()) else { break };
         mode.spans.insert(0, extra);
@@ -71,12 +71,11 @@ fn level_above(context: &Context) -> Option<Tab> {
 fn tabs(context: &Context, place: &Place, form: TabForm) -> Vec<(Tab, Line<'static>)> {
     let theme = context.theme();
     let gap = if form == TabForm::Spaced { "  " } else { "" };
-    let current = place.tabs.iter().position(|tab| *tab == place.tab);
-    let line = |(index, tab): (usize, &Tab)| {
-        let spans = if Some(index) == current {
+    let line = |tab: &Tab| {
+        let spans = if *tab == place.tab {
             let detail = place.detail.as_ref().map(|detail| format!(" › {}", fit_name(detail, MAX_NAME)));
             let title = Span::styled(format!(" {}{} ", tab.title(), detail.unwrap_or_default()), theme.selected).bold();
-            vec![if index == 0 && gap.is_empty() { " " } else { gap }.into(), title]
+            vec![format!("{gap:1}").into(), title]
         } else if form == TabForm::Hidden {
             return None;
         } else {
@@ -90,7 +89,7 @@ fn tabs(context: &Context, place: &Place, form: TabForm) -> Vec<(Tab, Line<'stat
         };
         Some((*tab, Line::from(spans)))
     };
-    place.tabs.iter().enumerate().filter_map(line).collect()
+    place.tabs.iter().filter_map(line).collect()
 }
 
 /// Returns the name of the cluster, its health, and why that may be outdated.

@@ -262,7 +262,10 @@ pub struct MetricLimits {
 
 impl MetricLimits {
     /// How far a value may be from its target before it counts as busy.
-    const TOLERANCE: f64 = 1.1;
+    pub const TOLERANCE: f64 = 1.1;
+
+    /// The percentages from which on a droplet is nearly full, and full.
+    const FULL: [f64; 2] = [85.0, 95.0];
 
     /// Returns those that the policy sets. Thresholds are ignored if there are targets.
     #[must_use]
@@ -290,6 +293,7 @@ impl MetricLimits {
             (Some(target), ..) => [target, target * Self::TOLERANCE],
             (None, Some(up), Some(down)) => [down + 0.7 * (up - down), up],
             (None, Some(up), None) => [if self.metric.busy() == Busy::High { up * 0.85 } else { up * 1.15 }, up],
+            (None, None, _) if matches!(self.metric, Metric::Cpu | Metric::Memory | Metric::Disk) => Self::FULL,
             (None, None, _) => return None,
         })
     }
@@ -363,7 +367,10 @@ mod tests {
         assert_eq!([500.0, 250.0, 100.0].map(|value| memory.zone(value)), [Zone::Calm, Zone::Near, Zone::Busy]);
         let target = limits(Metric::Cpu, Some(60.0), None, None);
         assert_eq!([60.0, 65.0, 70.0].map(|value| target.zone(value)), [Zone::Calm, Zone::Near, Zone::Busy]);
-        assert_eq!(limits(Metric::Cpu, None, None, None).zone(100.0), Zone::Calm);
+        assert_eq!(
+            [80.0, 100.0].map(|value| limits(Metric::Cpu, None, None, None).zone(value)),
+            [Zone::Calm, Zone::Busy]
+        );
     }
 
     #[test]

@@ -116,11 +116,12 @@ fn run(out: &mut String, cells: &[Cell], x: usize, y: u16, page: &Background) {
         return;
     }
     let weight = if first.modifier.contains(Modifier::BOLD) { " font-weight=\"bold\"" } else { "" };
+    let dim = if first.modifier.contains(Modifier::DIM) { " opacity=\".55\"" } else { "" };
     let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     let baseline = top + CELL.1 * 0.75;
     let _ = writeln!(
         out,
-        "<text x=\"{left:.1}\" y=\"{baseline:.1}\" textLength=\"{width:.1}\" fill=\"{ink}\"{weight}>{text}</text>"
+        "<text x=\"{left:.1}\" y=\"{baseline:.1}\" textLength=\"{width:.1}\" fill=\"{ink}\"{weight}{dim}>{text}</text>"
     );
 }
 

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use ratatui::Frame;
-use ratatui::layout::{Constraint, Layout, Margin, Rect};
+use ratatui::layout::{Constraint, Layout, Rect};
 
 use super::{App, Page};
 use crate::keymap::{KeyAction, KeyContext};
@@ -48,8 +48,7 @@ impl App {
         let context = self.shared.context(filter);
         let latest = Context { state: &self.latest, cluster: self.latest.cluster(context.settings.cluster), ..context };
         draw_header(frame, header, &latest, &place);
-        // The text stands below the name of the cluster.
-        view.draw(frame, body.inner(Margin::new(1, 0)), &context);
+        view.draw(frame, body, &context);
         let (keys, hints): (KeyContext, Vec<Hint>) = match &mut self.overlay {
             Some(overlay) => {
                 // Only what is in front can be clicked. A click beside a list closes it.

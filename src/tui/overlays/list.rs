@@ -1,15 +1,15 @@
 //! A list in front of the page: the command palette, the columns, and every other choice.
 
+use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::text::{Line, Span};
-use ratatui::{Frame, widgets};
 use tui_input::{Input, InputRequest};
 use unicode_width::UnicodeWidthStr;
 
 use super::filter::draw_input;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
-use crate::tui::widgets::{RowSelection, boxed_panel, overlay_area, scrollbar};
+use crate::tui::widgets::{RowSelection, boxed_panel, indented, overlay_area};
 
 type Check = Box<dyn Fn(&Context) -> bool>;
 
@@ -144,19 +144,15 @@ impl View for List {
         if let Some(text) = &self.input {
             draw_input(frame, input, " > ", text);
         }
-        let visible = self.selection.visible_rows(&matches, body.height.into());
-        let rows = &matches[visible.clone()];
-        let text_width = body.width.saturating_sub(2);
-        let items = rows.iter().map(|index| self.line(*index, text_width, context));
-        let list = widgets::List::new(items).highlight_style(theme.selected).highlight_symbol(" ");
-        let selected = rows.iter().position(|index| Some(*index) == self.selection.id());
-        frame.render_stateful_widget(list, body, &mut widgets::ListState::default().with_selected(selected));
-        for (index, row) in rows.iter().zip(body.rows()) {
-            context.target(row, Target::Row(*index));
+        let body = Rect { width: body.width.saturating_sub(1), ..body };
+        for (row, index) in self.selection.place(frame, body, context, &matches) {
+            frame.render_widget(self.line(matches[index], body.width.saturating_sub(2), context), indented(row));
+            if self.selection.id() == Some(matches[index]) {
+                frame.buffer_mut().set_style(row, theme.selected);
+            }
         }
         if matches.is_empty() {
             frame.render_widget(Line::styled(" No match", theme.label), body);
         }
-        scrollbar(frame, theme, body, visible.start, visible.len(), matches.len());
     }
 }

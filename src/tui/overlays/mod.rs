@@ -20,4 +20,4 @@ pub use init::InitHint;
 pub use limits::LimitsDialog;
 pub use list::{List, ListEntry};
 pub use log_line::LineDetails;
-pub use release::{SnapshotList, take_back};
+pub use release::{SnapshotList, describe_snapshots, take_back};

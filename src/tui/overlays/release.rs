@@ -8,7 +8,7 @@ use ratatui::layout::Rect;
 use tui_input::InputRequest;
 
 use super::{Confirm, List, ListEntry, Question};
-use crate::cluster::{Image, elapsed};
+use crate::cluster::{Image, Observation, elapsed};
 use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::scaling::{Change, Deployment};
@@ -45,7 +45,22 @@ fn choose_options(deployment: Deployment, cluster: &ClusterState) -> Vec<Effect>
     vec![Effect::Show(Box::new(list))]
 }
 
-/// The account's snapshots, the newest first.
+/// Returns the account's snapshots, the newest first, each with what matters for a release.
+pub fn describe_snapshots(observation: &Observation) -> Vec<(&Image, String)> {
+    let mut images: Vec<&Image> = observation.snapshots.iter().collect();
+    images.sort_by_key(|image| Reverse((image.created_at, image.id)));
+    let describe = |image: &Image| {
+        let details = [
+            (observation.snapshot.as_ref() == Some(image)).then(|| "in use".to_owned()),
+            (!observation.is_of_base(image)).then(|| "built elsewhere".to_owned()),
+            image.created_at.map(|at| format!("{} old", age(elapsed(at, observation.at)))),
+        ];
+        details.into_iter().flatten().collect::<Vec<_>>().join(", ")
+    };
+    images.into_iter().map(|image| (image, describe(image))).collect()
+}
+
+/// The list from which a snapshot is released.
 pub struct SnapshotList {
     snapshots: Option<Arc<[Image]>>,
     list: List,
@@ -55,18 +70,10 @@ impl SnapshotList {
     pub fn new(context: &Context) -> Self {
         let (mut entries, cluster) = (Vec::new(), Arc::new(context.cluster.clone()));
         if let Some(observation) = &context.cluster.observation {
-            let mut images: Vec<&Image> = observation.snapshots.iter().collect();
-            images.sort_by_key(|image| Reverse((image.created_at, image.id)));
-            entries.extend(images.into_iter().map(|image| {
-                let details = [
-                    (observation.snapshot.as_ref() == Some(image)).then(|| "in use".to_owned()),
-                    (!observation.is_of_base(image)).then(|| "built elsewhere".to_owned()),
-                    image.created_at.map(|at| format!("{} old", age(elapsed(at, observation.at)))),
-                ];
-                let details: Vec<String> = details.into_iter().flatten().collect();
+            entries.extend(describe_snapshots(observation).into_iter().map(|(image, details)| {
                 let (deployment, cluster) =
                     (Deployment::of(image, None, observation, &cluster.spec), Arc::clone(&cluster));
-                ListEntry::new(&image.name, details.join(", "), move || match &deployment {
+                ListEntry::new(&image.name, details, move || match &deployment {
                     Ok(deployment) => choose_options(deployment.clone(), &cluster),
                     Err(refusal) => vec![Effect::Toast(Level::Warning, refusal.to_string())],
                 })

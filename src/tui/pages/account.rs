@@ -16,10 +16,7 @@ use crate::tui::export::Records;
 use crate::tui::overlays::{Filter, choose_sorting};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::account::configured_cluster;
-use crate::tui::widgets::{DropletTable, RowSelection, droplet_records, scrollbar};
-
-/// The rows below the list: none in a tiny terminal, then only text, and then a chart, too.
-const FOOT_ROWS: [(u16, u16); 3] = [(30, 10), (18, 4), (0, 0)];
+use crate::tui::widgets::{DropletTable, RowSelection, droplet_records, indented, rows_of};
 
 /// The page of the account.
 #[derive(Default)]
@@ -107,8 +104,8 @@ impl AccountPage {
         context: &Context,
     ) {
         let [header, body] = Layout::vertical([Constraint::Length(1), Constraint::Fill(1)]).areas(area);
-        let visible = self.selection.visible_rows(&ids(rows), body.height.into());
-        let placed = || body.rows().zip(&rows[visible.clone()]);
+        let visible = self.selection.place(frame, body, context, &ids(rows));
+        let placed = || visible.iter().map(|(place, index)| (*place, &rows[*index]));
         let droplets: Vec<(Rect, &Member)> = placed().filter_map(|(place, row)| Some((place, row.member?))).collect();
         table.draw_rows(frame, header, &droplets, self.selection.id());
         for (place, row) in placed().filter(|(_, row)| row.member.is_none()) {
@@ -117,13 +114,12 @@ impl AccountPage {
                 text::heading(context, row.group, is_selected, self.is_folded(row.group, context)),
                 place,
             );
-            context.target(place, Target::Row(row.id()));
         }
         if rows.is_empty() && !context.filter.is_empty() {
             frame.render_widget(Line::styled("No droplet matches the filter", context.theme().label).centered(), body);
         }
-        scrollbar(frame, context.theme(), body, visible.start, visible.len(), rows.len());
-        self.shown = self.selected(rows).iter().chain(&rows[visible]).map(|row| (row.index, row.droplet())).collect();
+        let shown = self.selected(rows).into_iter().chain(placed().map(|(_, row)| *row));
+        self.shown = shown.map(|row| (row.index, row.droplet())).collect();
     }
 }
 
@@ -213,21 +209,21 @@ impl View for AccountPage {
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let table = DropletTable::of_account(context);
         let rows = self.rows(&table, context);
-        let lines = text::summary(context, area);
-        let foot = FOOT_ROWS.into_iter().find(|(from, _)| area.height >= *from).map_or(0, |(_, rows)| rows);
-        let heights = [
-            Constraint::Length(u16::try_from(lines.len()).unwrap_or(0)),
-            Constraint::Fill(1),
-            Constraint::Length(foot),
-        ];
-        let [top, list, foot] = Layout::vertical(heights).spacing(u16::from(foot == FOOT_ROWS[0].1)).areas(area);
-        frame.render_widget(Paragraph::new(lines), top);
+        let lines = text::summary(context, indented(area));
+        let [top, rest] = Layout::vertical([Constraint::Length(rows_of(&lines)), Constraint::Fill(1)]).areas(area);
+        frame.render_widget(Paragraph::new(lines), indented(top));
+        self.selection.update(&ids(&rows));
+        // The foot only gets more than its text from rows that the list does not need.
+        let foot = self.selected(&rows).map(|row| text::Foot::new(context, row.group, row.droplet(), area));
+        let most = rest.height - foot.as_ref().map_or(0, text::Foot::least_height).min(rest.height);
+        let list = Constraint::Length(rows_of(&rows).saturating_add(1).max(2).min(most));
+        let [list, below] = Layout::vertical([list, Constraint::Fill(1)]).areas(rest);
         self.shown.clear();
         if !rows.is_empty() || !context.filter.is_empty() {
-            self.draw_list(frame, list, &table, &rows, context);
+            self.draw_list(frame, indented(list), &table, &rows, context);
         }
-        if let Some(row) = self.selected(&rows) {
-            text::draw_foot(frame, foot, context, row.group, row.droplet());
+        if let Some(foot) = foot {
+            foot.draw(frame, below, context);
         }
     }
 }

@@ -1,6 +1,5 @@
 //! One metric in a large chart, above the number of droplets in the same period. A cursor shows the values at any time.
 
-use jiff::Timestamp;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use serde_json::{Value as Json, json};
@@ -10,7 +9,7 @@ use crate::keymap::KeyAction;
 use crate::policy::Vote;
 use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
-use crate::tui::widgets::{Charts, TimeCursor, value};
+use crate::tui::widgets::{Charts, Subject, TimeCursor, value};
 
 /// An enlarged chart of the overview.
 pub struct LargeChart {
@@ -55,7 +54,7 @@ impl LargeChart {
 
 impl View for LargeChart {
     fn title(&self, _context: &Context) -> Option<String> {
-        Some(self.metric.title().to_owned())
+        Some("Chart".to_owned())
     }
 
     fn hints(&self, _context: &Context) -> Vec<Hint> {
@@ -86,9 +85,7 @@ impl View for LargeChart {
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {
         let metric = self.metric;
-        let serving = context.cluster.history.serving.samples();
-        let count =
-            |at: Timestamp| serving[..serving.partition_point(|sample| sample.at <= at)].last().map(|s| s.value);
+        let count = |at| value::serving_at(context.cluster, at);
         let samples = value::series(context.cluster, metric, None)?.samples();
         let start = context.now - jiff::SignedDuration::try_from(context.settings.range).unwrap_or_default();
         let rows = samples.iter().filter(|sample| sample.at >= start);
@@ -101,9 +98,11 @@ impl View for LargeChart {
         let serving = if area.height >= 16 { (area.height / 3).max(6) } else { 0 };
         let [chart, capacity] = Layout::vertical([Constraint::Fill(1), Constraint::Length(serving)]).areas(area);
         let charts = Charts::new(context);
-        let values = charts.metric(frame, chart, self.metric, None);
+        let is_decisive = context.cluster.policy.metrics().any(|metric| metric == self.metric);
+        let subject = if self.metric.is_total() && !is_decisive { Subject::Total } else { Subject::Metric };
+        let values = charts.draw(frame, chart, subject(self.metric));
         if serving > 0 {
-            charts.serving(frame, capacity);
+            charts.draw(frame, capacity, Subject::Droplets);
         }
         self.cursor.place(context, values);
     }

@@ -1,10 +1,10 @@
-//! All configured clusters.
+//! All configured clusters, and the charts of the selected one.
 
 use ratatui::Frame;
-use ratatui::layout::{Constraint, Rect};
+use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
-use ratatui::widgets::{Row, Table, TableState};
+use ratatui::widgets::{Row, Table};
 use serde_json::json;
 
 use crate::cluster::{Metric, Observation};
@@ -13,7 +13,7 @@ use crate::tui::export::Records;
 use crate::tui::format::{UNKNOWN, fit, monthly};
 use crate::tui::status::Status;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
-use crate::tui::widgets::{Autoscaler, RowSelection, Value, panel, scrollbar};
+use crate::tui::widgets::{Autoscaler, RowSelection, Value, draw_story, panel, rows_of};
 use crate::worker::ClusterState;
 
 /// The page of all clusters.
@@ -38,7 +38,7 @@ fn ids(context: &Context) -> Vec<u64> {
     (0..context.state.clusters.len() as u64).collect()
 }
 
-fn row<'a>(context: &Context, cluster: &'a ClusterState) -> Row<'a> {
+fn row<'a>(context: &Context, cluster: &'a ClusterState, is_selected: bool) -> Row<'a> {
     let theme = context.theme();
     let context = Context { cluster, ..*context };
     let observation = cluster.observation.as_deref();
@@ -48,7 +48,9 @@ fn row<'a>(context: &Context, cluster: &'a ClusterState) -> Row<'a> {
     let autoscaler = Autoscaler::new(&context);
     let activity = [Span::styled(autoscaler.title, autoscaler.style), "  ".into(), autoscaler.reason.into()];
     Row::new([
-        Line::from(fit(&cluster.spec.name, 20).bold()),
+        Line::from(
+            Span::styled(fit(&cluster.spec.name, 20), if is_selected { theme.selected } else { theme.text }).bold(),
+        ),
         Status::of_cluster(cluster).span(theme).into(),
         count.into(),
         Value::new(&context, Metric::Cpu, None).span(&context).into(),
@@ -96,20 +98,22 @@ impl View for ClustersPage {
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let theme = context.theme();
-        let block = panel(theme, "Clusters");
-        let inner = block.inner(area);
-        let ids = ids(context);
-        let visible = self.selection.visible_rows(&ids, usize::from(inner.height.saturating_sub(1)));
-        let rows = context.state.clusters[visible.clone()].iter().map(|cluster| row(context, cluster));
-        let widths = [20, 18, 8, 5, 4, 6].map(Constraint::Length).into_iter().chain([Constraint::Fill(1)]);
+        let (block, ids) = (panel(theme, "Clusters".bold()), ids(context));
+        let list = Constraint::Length(rows_of(&ids).saturating_add(3));
+        let [list, charts] = Layout::vertical([list, Constraint::Fill(1)]).areas(area);
+        let inner = block.inner(list);
+        frame.render_widget(block, list);
+        let body = Rect { y: inner.y + 1, height: inner.height.saturating_sub(1), ..inner };
+        let visible = self.selection.place(frame, body, context, &ids);
+        let is_selected = |index: usize| self.selection.id() == Some(ids[index]);
+        let rows = visible.iter().map(|(_, index)| row(context, &context.state.clusters[*index], is_selected(*index)));
+        let longest = context.state.clusters.iter().map(|cluster| cluster.spec.name.len()).max().unwrap_or(0);
+        let name = u16::try_from(longest).unwrap_or(u16::MAX).clamp(4, 20);
+        let widths = [name, 18, 8, 5, 4, 6].map(Constraint::Length).into_iter().chain([Constraint::Fill(1)]);
         let header = Row::new(["NAME", "STATUS", "SERVING", "CPU", "AUTO", "$/MO", "AUTOSCALER"]).style(theme.label);
-        let table = Table::new(rows, widths).header(header).column_spacing(2).block(block);
-        let selected = self.selection.id().and_then(|id| ids[visible.clone()].iter().position(|other| *other == id));
-        let mut state = TableState::default().with_selected(selected);
-        frame.render_stateful_widget(table.row_highlight_style(theme.selected), area, &mut state);
-        for (id, row) in ids[visible.clone()].iter().zip(inner.rows().skip(1)) {
-            context.target(row, Target::Row(*id));
+        frame.render_widget(Table::new(rows, widths).header(header).column_spacing(2), inner);
+        if let Some((_, index)) = visible.iter().find(|(_, index)| is_selected(*index)) {
+            draw_story(frame, charts, &Context { cluster: &context.state.clusters[*index], ..*context });
         }
-        scrollbar(frame, theme, inner, visible.start, visible.len(), ids.len());
     }
 }

@@ -6,6 +6,7 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
+use ratatui::widgets::Paragraph;
 use serde_json::json;
 
 use crate::cloud::ActionStatus;
@@ -14,23 +15,34 @@ use crate::cluster::{
 };
 use crate::findings::Level;
 use crate::keymap::KeyAction;
+use crate::live::LiveSample;
 use crate::scaling::{Intent, OperationKind};
 use crate::tui::export::Records;
 use crate::tui::format::{UNKNOWN, age, date};
 use crate::tui::overlays::confirm;
 use crate::tui::status::Status;
-use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::live::{move_in_time, time_hints};
-use crate::tui::widgets::{Charts, droplet_metrics, fact, panel, public_address, scrollbar, scrolled_text, value};
+use crate::tui::view::{Context, Effect, Hint, Settings, View};
+use crate::tui::widgets::live::{draw_chart, move_in_time, notices, time_hints};
+use crate::tui::widgets::{
+    Charts, draw_programs, droplet_metrics, fact, indented, panel, public_address, rows_of, scrollbar, scrolled_text,
+    value,
+};
 use crate::worker::{DropletDetail, FileSystem, Quantity};
 
 /// From this width on, the charts are beside the properties.
-const WIDE: u16 = 80;
+const WIDE: u16 = 76;
+
+/// The columns and rows of a chart at least.
+const MIN_CHART: (u16, u16) = (34, 6);
+
+const MAX_NOTICES: usize = 2;
 
 /// The page of a droplet.
 pub struct DropletPage {
     id: DropletId,
     scroll: u16,
+    /// Whether the charts have the API's samples although there are live ones.
+    shows_history: bool,
 }
 
 /// Returns what can be copied of a droplet, the most useful text first.
@@ -51,14 +63,14 @@ impl DropletPage {
     /// Shows this droplet.
     #[must_use]
     pub fn new(id: DropletId) -> Self {
-        Self { id, scroll: 0 }
+        Self { id, scroll: 0, shows_history: false }
     }
 
     fn member<'a>(&self, context: &'a Context) -> Option<&'a Member> {
         context.member(self.id)
     }
 
-    fn lines(&self, context: &Context, member: &Member) -> Vec<Line<'static>> {
+    fn lines(&self, context: &Context, member: &Member, sample: Option<&LiveSample>) -> Vec<Line<'static>> {
         let theme = context.theme();
         let findings = context.cluster.findings.iter().filter(|finding| finding.droplet == Some(self.id));
         let mut lines: Vec<Line> = findings
@@ -70,10 +82,13 @@ impl DropletPage {
         if !lines.is_empty() {
             lines.push(Line::default());
         }
+        let detail = context.cluster.detail.as_deref().filter(|detail| detail.droplet == self.id);
+        lines.extend(match sample {
+            Some(sample) => live::facts(theme, sample),
+            None => detail.map(|detail| quantities(context, detail)).unwrap_or_default(),
+        });
         lines.extend(properties(context, member));
-        if let Some(detail) = context.cluster.detail.as_deref().filter(|detail| detail.droplet == self.id) {
-            lines.extend(details(context, detail));
-        }
+        lines.extend(detail.into_iter().flat_map(|detail| actions(context, detail)));
         lines
     }
 }
@@ -104,7 +119,6 @@ fn properties(context: &Context, member: &Member) -> Vec<Line<'static>> {
     let last_sample =
         member.last_sample.map_or_else(|| "none".to_owned(), |at| format!("{} old", age(elapsed(at, observed_at))));
     vec![
-        fact(theme, "Status", Status::of_droplet(member, context.cluster).span(theme)),
         fact(theme, "Role", role),
         fact(theme, "Size", format!("{}, {price}", size.slug)),
         fact(theme, "", format!("{} vCPU, {memory}, {} GB disk", size.vcpus, size.disk_gib)),
@@ -119,8 +133,8 @@ fn properties(context: &Context, member: &Member) -> Vec<Line<'static>> {
     ]
 }
 
-/// Returns what is only fetched for this page: disk, memory and the recent actions.
-fn details(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
+/// Returns what is only fetched for this page, and has no chart.
+fn quantities(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
     let theme = context.theme();
     let disk = |disk: FileSystem| {
         let (used, size) = (Unit::Gigabytes.format_number(disk.used), Unit::Gigabytes.format(disk.size));
@@ -139,7 +153,12 @@ fn details(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
         };
         lines.push(fact(theme, title, group.all.iter().filter_map(part).collect::<Vec<_>>().join(", ")));
     }
-    lines.extend([Line::default(), "Actions".bold().into()]);
+    lines
+}
+
+fn actions(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
+    let theme = context.theme();
+    let mut lines = vec![Line::default(), "Actions".bold().into()];
     for action in &detail.actions {
         let (level, result) = match action.status {
             ActionStatus::InProgress => (Level::Info, "running".to_owned()),
@@ -190,6 +209,14 @@ impl View for DropletPage {
         if let Some(effects) = move_in_time(action, context) {
             return Some(effects);
         }
+        // Live samples are the shortest period.
+        let is_shortest = !self.shows_history || context.settings.range <= Settings::RANGES[0].1;
+        let is_switch = (action == KeyAction::LongerRange && !self.shows_history)
+            || (action == KeyAction::ShorterRange && is_shortest);
+        if is_switch && self.member(context).and_then(|member| live::sample(context, member)).is_some() {
+            self.shows_history = action == KeyAction::LongerRange;
+            return Some(Vec::new());
+        }
         self.scroll = match action {
             KeyAction::Operate(key) => return Some(confirm(key, Some(self.id))),
             KeyAction::Up => self.scroll.saturating_sub(1),
@@ -237,29 +264,50 @@ impl View for DropletPage {
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let Some(member) = self.member(context) else { return };
-        let (theme, area) = (context.theme(), live::draw(frame, area, context, member));
-        let mut metrics: Vec<Metric> = droplet_metrics().collect();
-        metrics.sort_by_key(|metric| *metric != Metric::Cpu);
-        let [properties, charts] = if area.width >= WIDE {
-            Layout::horizontal([Constraint::Length((area.width * 3 / 8).clamp(40, 64)), Constraint::Fill(1)])
-                .spacing(2)
+        let sample = live::sample(context, member).filter(|_| !self.shows_history);
+        let notices = notices(context, Some(self.id), MAX_NOTICES);
+        let [top, area] = Layout::vertical([Constraint::Length(rows_of(&notices)), Constraint::Fill(1)]).areas(area);
+        frame.render_widget(Paragraph::new(notices), indented(top));
+        let [charts, side] = if area.width >= WIDE {
+            Layout::horizontal([Constraint::Fill(1), Constraint::Length((area.width * 2 / 5).clamp(42, 66))])
                 .areas(area)
         } else {
-            Layout::vertical([Constraint::Fill(1), Constraint::Length(area.height / 2)]).areas(area)
+            Layout::vertical([Constraint::Length(area.height * 2 / 5), Constraint::Fill(1)]).areas(area)
         };
-        let block = panel(theme, member.droplet.name.clone().bold());
-        let inner = block.inner(properties);
-        frame.render_widget(block, properties);
-        let total = scrolled_text(frame, inner, &self.lines(context, member), &mut self.scroll);
-        scrollbar(frame, theme, inner, self.scroll.into(), inner.height.into(), total);
-        let columns = if area.width >= WIDE { usize::from(charts.width >= 120) + 1 } else { 2 };
-        let rows = metrics.len().div_ceil(columns).min(usize::from(charts.height / 5).max(1));
-        let grid = Layout::vertical(vec![Constraint::Fill(1); rows]).split(charts);
-        for (metrics, row) in metrics.chunks(columns).zip(grid.iter()) {
-            let cells = Layout::horizontal(vec![Constraint::Fill(1); metrics.len()]).spacing(2).split(*row);
-            for (metric, cell) in metrics.iter().zip(cells.iter()) {
-                Charts::new(context).metric(frame, *cell, *metric, Some(member));
+        let lines = self.lines(context, member, sample);
+        let programs = sample.map_or(0, |_| side.height.saturating_sub(rows_of(&lines) + 2).max(side.height * 2 / 5));
+        let [programs, facts] = Layout::vertical([Constraint::Length(programs), Constraint::Fill(1)]).areas(side);
+        if let Some(sample) = sample {
+            for (gauge, place) in live::GAUGES.into_iter().zip(place_charts(charts, live::GAUGES.len())) {
+                draw_chart(frame, place, context, gauge, Some(member), live::note(gauge, sample));
+            }
+            draw_programs(frame, programs, context, sample);
+        } else {
+            let mut metrics: Vec<Metric> = droplet_metrics().collect();
+            metrics.sort_by_key(|metric| *metric != Metric::Cpu);
+            for (metric, place) in metrics.iter().zip(place_charts(charts, metrics.len())) {
+                Charts::new(context).metric(frame, place, *metric, Some(member));
             }
         }
+        let status = Status::of_droplet(member, context.cluster).span(context.theme());
+        let block = panel(context.theme(), vec![member.droplet.name.clone().bold(), " ".into(), status]);
+        let inner = block.inner(facts);
+        frame.render_widget(block, facts);
+        let total = scrolled_text(frame, inner, &lines, &mut self.scroll);
+        scrollbar(frame, context.theme(), inner, self.scroll.into(), inner.height.into(), total);
     }
+}
+
+/// Returns the places of as many charts as fit. The first one is the largest.
+fn place_charts(area: Rect, count: usize) -> Vec<Rect> {
+    let columns = usize::from(area.width / MIN_CHART.0).clamp(1, 2);
+    let rows = (count - 1).div_ceil(columns).min(usize::from(area.height / MIN_CHART.1).saturating_sub(1));
+    let heights = [Constraint::Fill(3)].into_iter().chain(vec![Constraint::Fill(2); rows]);
+    let mut left = count;
+    let split = |(index, row): (usize, &Rect)| {
+        let here = if index == 0 { 1 } else { columns.min(left) };
+        left -= here;
+        Layout::horizontal(vec![Constraint::Fill(1); here]).split(*row).to_vec()
+    };
+    Layout::vertical(heights).split(area).iter().enumerate().flat_map(split).collect()
 }

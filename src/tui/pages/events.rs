@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use jiff::Timestamp;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
-use ratatui::style::Style;
+use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
-use ratatui::widgets::{List, ListState};
+use ratatui::widgets::{Block, Padding, Paragraph};
 use serde_json::json;
 
 use crate::cluster::{Metric, ScalingRecord};
@@ -18,7 +18,7 @@ use crate::tui::export::Records;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::overlays::{EventDetails, Filter};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
-use crate::tui::widgets::{Charts, RowSelection, TimeCursor, panel, scrollbar, value};
+use crate::tui::widgets::{Charts, RowSelection, Subject, TimeCursor, note, panel, value, wrap};
 use crate::worker::{Event, EventKind};
 
 /// The page of events.
@@ -33,6 +33,10 @@ const MIN_HEIGHT: u16 = 20;
 /// The rows of a chart at least.
 const CHART: u16 = 6;
 
+const MIN_HEIGHT_WITH_BORDER: u16 = 7;
+
+const NO_EVENTS: &str = "Nothing has happened since the start";
+
 /// Returns an event in one line: time, symbol and text.
 pub fn event_line(context: &Context, event: &Event, width: u16) -> Line<'static> {
     let theme = context.theme();
@@ -45,6 +49,22 @@ pub fn event_line(context: &Context, event: &Event, width: u16) -> Line<'static>
         fit(&event.text(), room).into(),
         Span::styled(count, theme.label),
     ])
+}
+
+/// Draws the last events of some kind, in a panel if there is room for its border.
+pub fn draw_last_events(frame: &mut Frame, area: Rect, context: &Context, is_shown: impl Fn(&Event) -> bool) {
+    let has_border = area.height >= MIN_HEIGHT_WITH_BORDER;
+    let block =
+        if has_border { panel(context.theme(), "Events".bold()) } else { Block::new().padding(Padding::horizontal(1)) };
+    let inner = block.inner(area);
+    let events = context.cluster.all_events().filter(|event| is_shown(event)).take(inner.height.into());
+    // A few rows are better spent on several events than on one.
+    let lines = events.map(|event| event_line(context, &event, if has_border { u16::MAX } else { inner.width }));
+    let mut lines: Vec<Line> = lines.flat_map(|line| wrap(&line, inner.width)).collect();
+    if lines.is_empty() {
+        lines.push(Line::styled(NO_EVENTS, context.theme().label));
+    }
+    frame.render_widget(Paragraph::new(lines).block(block), area);
 }
 
 /// Scaling has its own symbols, so that it stands out.
@@ -95,22 +115,16 @@ impl EventsPage {
         vec![Effect::SetCursor(self.selected(context).map(|event| event.at))]
     }
 
-    /// Draws the metrics of the load balancer, which are kept when droplets are deleted, and the number of droplets.
+    /// Draws what is kept when droplets are deleted: their number, and the metrics of the load balancer.
     fn draw_charts(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let is_known = |metric: &Metric| value::series(context.cluster, *metric, None).is_some();
-        let mut metrics: Vec<Metric> = [Metric::ResponseTime, Metric::Requests].into_iter().filter(is_known).collect();
-        if metrics.is_empty() {
-            metrics.push(Metric::Cpu);
-        }
-        metrics.truncate(usize::from(area.height / CHART).saturating_sub(1));
-        let charts = Charts::new(context);
-        let places = Layout::vertical(vec![Constraint::Fill(1); metrics.len() + 1]).split(area);
-        for (metric, place) in metrics.into_iter().zip(places.iter()) {
-            let values = charts.without_times().metric(frame, *place, metric, None);
-            self.cursor.place(context, values);
-        }
-        if let Some(place) = places.last() {
-            let values = charts.serving(frame, *place);
+        let metrics = [Metric::Errors, Metric::ResponseTime, Metric::Cpu].into_iter().filter(is_known).take(2);
+        let subjects =
+            Subject::traffic(context).into_iter().chain([Subject::Droplets]).chain(metrics.map(Subject::Metric));
+        let subjects: Vec<Subject> = subjects.take((area.height / CHART).into()).collect();
+        let places = Layout::vertical(vec![Constraint::Fill(1); subjects.len()]).split(area);
+        for (subject, place) in subjects.into_iter().zip(places.iter()) {
+            let values = Charts::new(context).draw(frame, *place, subject);
             self.cursor.place(context, values);
         }
     }
@@ -178,26 +192,23 @@ impl View for EventsPage {
         let theme = context.theme();
         let events: Vec<Cow<Event>> = matching(context).collect();
         let ids: Vec<u64> = events.iter().map(|event| event.id).collect();
-        let count = Line::styled(format!(" {}", events.len()), theme.label).right_aligned();
         let charts = if area.height >= MIN_HEIGHT { area.height * 3 / 5 } else { 0 };
         let [charts, area] = Layout::vertical([Constraint::Length(charts), Constraint::Fill(1)]).areas(area);
-        if !charts.is_empty() {
-            self.draw_charts(frame, charts, context);
-        }
-        let block = panel(theme, "Events").title(count);
+        self.draw_charts(frame, charts, context);
+        let filter = context.filter.trim();
+        let title = if filter.is_empty() { "Events".to_owned() } else { format!("Events matching {filter:?}") };
+        let block = panel(theme, title.bold()).title(note(Span::styled(events.len().to_string(), theme.label)));
         let inner = block.inner(area);
-        let visible = self.selection.visible_rows(&ids, inner.height.into());
-        let rows = &events[visible.clone()];
-        let lines = rows.iter().map(|event| event_line(context, event, inner.width));
-        let selected = rows.iter().position(|event| Some(event.id) == self.selection.id());
-        let list = List::new(lines).block(block).highlight_style(theme.selected);
-        frame.render_stateful_widget(list, area, &mut ListState::default().with_selected(selected));
-        for (event, row) in rows.iter().zip(inner.rows()) {
-            context.target(row, Target::Row(event.id));
+        frame.render_widget(block, area);
+        for (row, index) in self.selection.place(frame, inner, context, &ids) {
+            frame.render_widget(event_line(context, &events[index], row.width), row);
+            if self.selection.id() == Some(ids[index]) {
+                frame.buffer_mut().set_style(row, theme.selected);
+            }
         }
         if events.is_empty() {
-            frame.render_widget(Line::styled("Nothing has happened since the start", theme.label).centered(), inner);
+            let text = if filter.is_empty() { NO_EVENTS } else { "No event matches the filter" };
+            frame.render_widget(Line::styled(text, theme.label).centered(), inner);
         }
-        scrollbar(frame, theme, inner, visible.start, visible.len(), events.len());
     }
 }

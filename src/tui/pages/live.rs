@@ -10,16 +10,16 @@ use crate::keymap::KeyAction;
 use crate::live::Gauge;
 use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
-use crate::tui::widgets::live::{draw_chart, move_in_time, notices, time_hints, zoom};
-use crate::tui::widgets::{ColumnSet, DropletTable, PanelGrid, draw_program_totals};
+use crate::tui::widgets::live::{describe_coverage, draw_chart, move_in_time, notices, time_hints, zoom};
+use crate::tui::widgets::{ColumnSet, DropletTable, PanelGrid, draw_program_totals, indented, rows_of};
 
 /// From this width on, the programs are beside the rows.
 const WIDE: u16 = 170;
-const PROGRAMS_WIDTH: u16 = 76;
+const PROGRAMS_WIDTH: u16 = 80;
 
 /// The charts of the cluster, each with the width of the page from which on it is shown.
 const CHARTS: [(Gauge, u16); 4] =
-    [(Gauge::Cpu, 0), (Gauge::Outbound, 70), (Gauge::Connections, 110), (Gauge::Memory, WIDE)];
+    [(Gauge::Cpu, 0), (Gauge::Outbound, 80), (Gauge::Connections, 110), (Gauge::Memory, WIDE)];
 
 /// The live page.
 pub struct LivePage {
@@ -75,24 +75,19 @@ impl View for LivePage {
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         // Notices take their rows from the charts, so that the droplets stay where they are.
-        let top = Constraint::Length((area.height / 4).clamp(3, 12));
-        let [top, rest] =
-            Layout::vertical([top, Constraint::Fill(1)]).spacing(u16::from(area.height >= 20)).areas(area);
+        let top = Constraint::Length((area.height / 4 + 2).min(13));
+        let [top, rest] = Layout::vertical([top, Constraint::Fill(1)]).areas(area);
         draw_top(frame, top, context);
         let table = DropletTable::new(context).with_columns(ColumnSet::Live);
         let least_programs = if rest.height < 12 { 0 } else { (rest.height / 4).max(5) };
         // Only the rows have a heading that names the filter.
         let grid = PanelGrid::new(table.count(), rest.width, rest.height - least_programs)
             .filter(|_| context.filter.is_empty());
-        let rows =
-            u16::try_from(table.count().max(1) + 1 + usize::from(!context.filter.is_empty())).unwrap_or(u16::MAX);
+        let rows = table.height(frame).min(rest.height - least_programs);
         let layout = match grid {
             Some(grid) => Layout::vertical([Constraint::Length(grid.height()), Constraint::Fill(1)]),
-            None if rest.width >= WIDE => {
-                Layout::horizontal([Constraint::Fill(1), Constraint::Length(PROGRAMS_WIDTH)]).spacing(3)
-            }
-            None => Layout::vertical([Constraint::Length(rows.min(rest.height - least_programs)), Constraint::Fill(1)])
-                .spacing(u16::from(least_programs > 0)),
+            None if rest.width >= WIDE => Layout::horizontal([Constraint::Fill(1), Constraint::Length(PROGRAMS_WIDTH)]),
+            None => Layout::vertical([Constraint::Length(rows), Constraint::Fill(1)]),
         };
         let [droplets, programs] = layout.areas(rest);
         match grid {
@@ -104,13 +99,13 @@ impl View for LivePage {
 }
 
 fn draw_top(frame: &mut Frame, area: Rect, context: &Context) {
-    let lines = notices(context, None, usize::from(area.height / 2).min(3));
-    let height = Constraint::Length(u16::try_from(lines.len()).unwrap_or(0));
+    let lines = notices(context, None, usize::from(area.height.saturating_sub(4)).clamp(1, 3));
+    let height = Constraint::Length(rows_of(&lines));
     let [text, charts] = Layout::vertical([height, Constraint::Fill(1)]).areas(area);
-    frame.render_widget(Paragraph::new(lines), text);
+    frame.render_widget(Paragraph::new(lines), indented(text));
     let gauges = || CHARTS.into_iter().filter(|(_, from)| area.width >= *from).map(|(gauge, _)| gauge);
-    let widths = gauges().map(|gauge| Constraint::Fill(if gauge == Gauge::Cpu { 2 } else { 1 }));
-    for (gauge, place) in gauges().zip(Layout::horizontal(widths).spacing(2).split(charts).iter()) {
-        draw_chart(frame, *place, context, gauge, None);
+    let widths = gauges().map(|gauge| Constraint::Fill(if gauge == Gauge::Cpu { 3 } else { 2 }));
+    for (gauge, place) in gauges().zip(Layout::horizontal(widths).split(charts).iter()) {
+        draw_chart(frame, *place, context, gauge, None, describe_coverage(context, gauge).unwrap_or_default());
     }
 }

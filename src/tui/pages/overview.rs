@@ -1,46 +1,29 @@
-//! The first page: what the autoscaler is doing, the number of droplets and the metrics over time, the droplets, and the last
-//! events. In a small terminal the less important panels disappear. In a large one, each droplet has a panel.
-
-use std::collections::BTreeSet;
+//! The first tab: what the autoscaler is doing, traffic, droplets and metrics over time, each droplet, and the last events. In a small
+//! terminal the less important panels disappear. In a large one, each droplet has a panel.
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
-use ratatui::text::{Line, Span};
+use ratatui::text::Line;
 use ratatui::widgets::Paragraph;
 
 use super::chart::{LargeChart, first_metric};
 use super::droplets::DropletList;
-use super::events::event_line;
-use crate::cluster::{DropletId, Metric};
+use super::events::draw_last_events;
+use crate::cluster::DropletId;
 use crate::keymap::KeyAction;
 use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::live::notices;
-use crate::tui::widgets::{Autoscaler, Charts, DropletTable, PanelGrid, draw_program_totals, panel, value, wrap};
+use crate::tui::widgets::{Autoscaler, DropletTable, PanelGrid, draw_program_totals, draw_story, indented, rows_of};
 
 /// From this size on, the events are beside the droplets.
 const WIDE: (u16, u16) = (160, 34);
 
-/// From this height on, there are empty rows between the panels.
-const SPACIOUS: u16 = 30;
+/// From which height on the charts get how many rows at least, and the last events.
+const LEAST_ROWS: [(u16, u16, u16); 4] = [(28, 14, 4), (23, 10, 2), (15, 10, 0), (10, 6, 0)];
 
-/// The rows of a chart at least: 8 for the values, the title and the times.
-const MIN_CHART: u16 = 10;
-
-/// The width of a chart at least.
-const MIN_CHART_WIDTH: u16 = 24;
-
-/// The space between charts.
-const SPACING: u16 = 2;
-
-/// Charts that are taller than this are divided into two rows.
-const TALL_CHART: u16 = 15;
-
-/// The rows of the last events at least.
-const MIN_EVENTS: u16 = 4;
-
-/// The most rows for what the autoscaler is doing, in a small and in a tall terminal.
-const MAX_STATUS: [u16; 2] = [5, 8];
+/// The most rows for what the autoscaler is doing, as a part of the page.
+const STATUS_PART: u16 = 4;
 
 /// The most rows for what is odd in the live samples.
 const MAX_NOTICES: usize = 2;
@@ -48,9 +31,9 @@ const MAX_NOTICES: usize = 2;
 /// From this height on, a wide page has panels.
 const MIN_HEIGHT_WITH_PANELS: u16 = 48;
 
-/// The rows for the status and the charts, and at least for the events.
-const ABOVE_PANELS: u16 = 20;
-const BELOW_PANELS: u16 = 10;
+/// The rows at least for the status and the charts, and those for the events.
+const ABOVE_PANELS: u16 = 22;
+const BELOW_PANELS: u16 = 9;
 
 /// The overview.
 pub struct Overview {
@@ -64,10 +47,8 @@ enum Enlarged {
     Chart(LargeChart),
 }
 
-/// The areas of the panels. Those without room are empty.
-#[derive(Default)]
+/// The areas below the status. Those without room are empty.
 struct Areas {
-    status: Rect,
     charts: Rect,
     droplets: Rect,
     events: Rect,
@@ -75,45 +56,27 @@ struct Areas {
 }
 
 impl Areas {
-    /// The status takes its rows from the charts, so that the panels stay where they are.
-    fn with_panels(area: Rect, status: u16, grid: PanelGrid, has_programs: bool) -> Self {
-        let status = status.min(MAX_STATUS[1]);
-        let rows = [status, ABOVE_PANELS - status - 1, grid.height()]
-            .map(Constraint::Length)
-            .into_iter()
-            .chain([Constraint::Fill(1)]);
-        let [status, charts, droplets, bottom] = Layout::vertical(rows).spacing(1).areas(area);
+    fn with_panels(area: Rect, grid: PanelGrid, has_programs: bool) -> Self {
+        let rows = [Constraint::Fill(1), Constraint::Length(grid.height()), Constraint::Length(BELOW_PANELS)];
+        let [charts, droplets, bottom] = Layout::vertical(rows).areas(area);
         let programs = if has_programs { Constraint::Fill(2) } else { Constraint::Length(0) };
-        let [events, programs] =
-            Layout::horizontal([Constraint::Fill(3), programs]).spacing(3 * u16::from(has_programs)).areas(bottom);
-        Self { status, charts, droplets, events, programs }
+        let [events, programs] = Layout::horizontal([Constraint::Fill(3), programs]).areas(bottom);
+        Self { charts, droplets, events, programs }
     }
 
-    /// `status` is the number of lines about the autoscaler, and `table` the height of the whole table.
-    fn new(area: Rect, status: u16, table: u16) -> Self {
-        let is_spacious = area.height >= SPACIOUS;
-        let status = status.min(MAX_STATUS[usize::from(is_spacious)]);
-        let left = area.height.saturating_sub(status + 3 * u16::from(is_spacious));
-        let charts = if left >= MIN_CHART + 4 { MIN_CHART } else { 0 };
+    /// `table` is the height of the whole table. The charts get what the others leave.
+    fn new(area: Rect, table: u16) -> Self {
+        let (_, charts, events) = LEAST_ROWS.into_iter().find(|(from, ..)| area.height >= *from).unwrap_or_default();
         let is_wide = area.width >= WIDE.0 && area.height >= WIDE.1;
-        let events = if left >= charts + MIN_EVENTS + 4 && !is_wide { MIN_EVENTS } else { 0 };
-        // Charts and events share the rows that the droplets do not need.
-        let droplets = table.min(left - charts - events).min(left.max(8) * 3 / 5);
-        let spare = left - charts - events - droplets;
-        let charts = if charts == 0 || is_wide { charts } else { charts + spare * 2 / 3 };
-        let rows = [
-            Constraint::Length(status),
-            if is_wide { Constraint::Fill(1) } else { Constraint::Length(charts) },
-            if charts == 0 { Constraint::Fill(1) } else { Constraint::Length(droplets) },
-            if is_wide || charts == 0 { Constraint::Length(0) } else { Constraint::Fill(1) },
-        ];
-        let [status, charts, droplets, events] = Layout::vertical(rows).spacing(u16::from(is_spacious)).areas(area);
-        if !is_wide {
-            return Self { status, charts, droplets, events, programs: Rect::ZERO };
-        }
-        let [droplets, events] =
-            Layout::horizontal([Constraint::Fill(3), Constraint::Fill(2)]).spacing(3).areas(droplets);
-        Self { status, charts, droplets, events, programs: Rect::ZERO }
+        let (charts, events) = if is_wide { (area.height * 2 / 5, 0) } else { (charts, events) };
+        let droplets = table.min(area.height - charts - events);
+        let spare = area.height - charts - events - droplets;
+        let events = if is_wide { 0 } else { events.max(if charts == 0 { spare } else { spare.min(2) }) };
+        let rows = [Constraint::Fill(1), Constraint::Length(droplets), Constraint::Length(events)];
+        let [charts, droplets, events] = Layout::vertical(rows).areas(area);
+        let beside = Layout::horizontal([Constraint::Fill(3), Constraint::Fill(2)]);
+        let [droplets, events] = if is_wide { beside.areas(droplets) } else { [droplets, events] };
+        Self { charts, droplets, events, programs: Rect::ZERO }
     }
 }
 
@@ -220,21 +183,23 @@ impl View for Overview {
             return self.focused().draw(frame, area, context);
         }
         let table = DropletTable::new(context);
-        let mut lines = status_lines(&Autoscaler::new(context), area.width);
+        let mut lines = status_lines(&Autoscaler::new(context), indented(area).width);
         lines.extend(notices(context, None, MAX_NOTICES));
-        let status = u16::try_from(lines.len()).unwrap_or(u16::MAX);
+        let height = Constraint::Length(rows_of(&lines).min((area.height / STATUS_PART).max(3)));
+        let [status, rest] = Layout::vertical([height, Constraint::Fill(1)]).areas(area);
+        frame.render_widget(Paragraph::new(lines), indented(status));
         let grid = panel_grid(area, context, table.count());
         let areas = match grid {
-            Some(grid) => Areas::with_panels(area, status, grid, context.live.is_some()),
-            None => Areas::new(area, status, table.height()),
+            Some(grid) => Areas::with_panels(rest, grid, context.live.is_some()),
+            None => Areas::new(rest, table.height(frame)),
         };
-        frame.render_widget(Paragraph::new(lines), areas.status);
-        draw_charts(frame, areas.charts, context);
+        draw_story(frame, areas.charts, context);
         match grid {
             Some(grid) => self.droplets.draw_panels(frame, areas.droplets, context, grid),
             None => self.droplets.draw_rows(frame, areas.droplets, &table),
         }
-        draw_events(frame, areas.events, context);
+        // A problem that goes on stands at the top.
+        draw_last_events(frame, areas.events, context, |event| !context.cluster.is_ongoing(event));
         draw_program_totals(frame, areas.programs, context);
     }
 }
@@ -247,61 +212,4 @@ fn status_lines(autoscaler: &Autoscaler, width: u16) -> Vec<Line<'static>> {
         line
     });
     std::iter::once(headline).chain(indented).collect()
-}
-
-/// Returns the metrics that are a problem, then those that decide about scaling, and then others.
-fn charted_metrics(context: &Context) -> Vec<Metric> {
-    let cluster = context.cluster;
-    let problems = cluster.findings.iter().filter_map(|finding| finding.kind.metric());
-    let mut decisive: Vec<Metric> = cluster.policy.metrics().collect();
-    decisive.sort_by_key(|metric| *metric != Metric::Cpu);
-    let others = [Metric::Cpu, Metric::Errors, Metric::ResponseTime, Metric::Requests, Metric::Load, Metric::Memory];
-    let others = others.into_iter().filter(|metric| value::series(cluster, *metric, None).is_some());
-    let mut shown = BTreeSet::new();
-    problems.chain(decisive).chain(others).filter(|metric| shown.insert(*metric)).collect()
-}
-
-/// Draws the number of droplets, and as many metrics as there is room for.
-fn draw_charts(frame: &mut Frame, area: Rect, context: &Context) {
-    if area.height < 4 {
-        return;
-    }
-    let metrics = charted_metrics(context);
-    let rows = if area.height >= 2 * TALL_CHART { 2 } else { 1 };
-    let columns = usize::from(area.width / MIN_CHART_WIDTH).clamp(1, 3);
-    // Only load balancers and pools know how many droplets they had.
-    let has_count =
-        context.cluster.group.as_ref().is_none_or(|group| group.balancer.is_some() || group.pool().is_some());
-    let mut all = has_count.then_some(None).into_iter().chain(metrics.into_iter().map(Some)).take(columns * rows);
-    let charts = Charts::new(context);
-    let fullest = context.cluster.observation.as_ref().and_then(|seen| Some(seen.fullest_disk()?.0));
-    for row in Layout::vertical(vec![Constraint::Fill(1); rows]).spacing(1).split(area).iter() {
-        let shown: Vec<Option<Metric>> = all.by_ref().take(columns).collect();
-        let places = Layout::horizontal(vec![Constraint::Fill(1); shown.len()]).spacing(SPACING).split(*row);
-        for (metric, place) in shown.into_iter().zip(places.iter()) {
-            match metric {
-                // The mean would hide one full disk.
-                Some(Metric::Disk) => charts.metric(frame, *place, Metric::Disk, fullest),
-                Some(metric) => charts.metric(frame, *place, metric, None),
-                None => charts.serving(frame, *place),
-            };
-        }
-    }
-}
-
-/// Draws the last events, without what the page shows above.
-fn draw_events(frame: &mut Frame, area: Rect, context: &Context) {
-    if area.height < 2 {
-        return;
-    }
-    let block = panel(context.theme(), "Events");
-    let inner = block.inner(area);
-    let events = context.cluster.all_events().filter(|event| !context.cluster.is_ongoing(event));
-    let events = events.take(inner.height.into()).map(|event| event_line(context, &event, u16::MAX));
-    let mut lines: Vec<Line> = events.flat_map(|line| wrap(&line, inner.width)).collect();
-    if lines.is_empty() {
-        lines.push(Line::from(Span::styled("Nothing has happened since the start", context.theme().label)));
-    }
-    let height = u16::try_from(lines.len() + 1).unwrap_or(u16::MAX).min(area.height);
-    frame.render_widget(Paragraph::new(lines).block(block), Rect { height, ..area });
 }

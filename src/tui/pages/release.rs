@@ -1,31 +1,39 @@
 //! A release: its steps, what comes next, and the new version beside the old one.
 
+use jiff::SignedDuration;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
-use ratatui::widgets::Paragraph;
+use ratatui::widgets::{Block, Padding, Paragraph};
 
-use super::events::event_line;
+use super::events::draw_last_events;
 use crate::cluster::{
-    Member, Metric, Observation, Release, ReleaseKind, ReleaseState, Role, elapsed, format_duration, plural,
+    Image, Member, Metric, Observation, Release, ReleaseKind, ReleaseState, Role, elapsed, format_duration, plural,
 };
-use crate::keymap::KeyAction;
+use crate::keymap::{KeyAction, KeyContext};
 use crate::release::{
     NextStep, PastRelease, ReleaseProgress, Waiting, is_replaceable, release_batches, release_step_duration,
 };
 use crate::scaling::Deployment;
 use crate::tui::format::{UNKNOWN, age, fit};
+use crate::tui::overlays::describe_snapshots;
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{Charts, panel, value, wrap};
-use crate::worker::{Event, EventKind};
+use crate::tui::widgets::{Charts, Subject, indented, panel, rows_of, value, wrap};
+use crate::worker::EventKind;
 
-/// The width of the first column, and of the columns for both versions.
+/// The width of the first column, of the columns for both versions, and of their panel.
 const LABEL_WIDTH: usize = 14;
-const VERSION_WIDTH: usize = 24;
+const VERSION_WIDTH: usize = 18;
+const TABLE_WIDTH: u16 = 54;
 
-/// The rows for what has happened, in a small and in a tall terminal.
-const EVENT_ROWS: [u16; 2] = [5, 8];
+/// From this width on, the last releases are beside the versions.
+const WIDE: u16 = 110;
+
+const MIN_HEIGHT_WITH_EVENTS: u16 = 30;
+
+/// The rows of the charts at least.
+const MIN_CHART: u16 = 5;
 
 /// The page of the release.
 pub struct ReleasePage;
@@ -76,7 +84,7 @@ impl<'a> Comparison<'a> {
         self.observation.release_record().is_some_and(|record| record.kind == ReleaseKind::Repair)
     }
 
-    fn title(&self) -> Line<'static> {
+    fn title(&self) -> Span<'static> {
         let theme = self.context.theme();
         let (old, new) = (&self.old.name, &self.new.name);
         let in_use = self.observation.version_name(&self.release.in_use);
@@ -88,7 +96,7 @@ impl<'a> Comparison<'a> {
             (ReleaseState::Rejected, true) => (format!("Going back to {old}"), theme.error),
             (ReleaseState::Rejected, false) => (format!("{new} was taken back"), theme.error),
         };
-        Span::styled(text, style).bold().into()
+        Span::styled(text, style).bold()
     }
 
     /// Says what happens next, and when the release will be done.
@@ -177,7 +185,10 @@ impl<'a> Comparison<'a> {
             row("Clones", versions.map(|version| version.clones.len().to_string())),
             row("Traffic", versions.map(share)),
         ];
-        lines.extend([Metric::Cpu, Metric::Load, Metric::Memory].map(|metric| row(metric.title(), mean(metric))));
+        // There is nothing to compare unless both versions run.
+        let metrics = [Metric::Cpu, Metric::Load, Metric::Memory].into_iter();
+        let metrics = metrics.filter(|_| versions.iter().all(|version| !version.clones.is_empty()));
+        lines.extend(metrics.map(|metric| row(metric.title(), mean(metric))));
         lines.extend(errors.map(|errors| row("Server errors", errors)));
         let times = trial.map(|trial| {
             let time = |time: Option<f64>| time.map_or(UNKNOWN.to_owned(), |time| Metric::ResponseTime.format(time));
@@ -191,7 +202,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// The last releases from any machine, the newest first.
-    fn past(&self, count: u16) -> Vec<Line<'static>> {
+    fn past(&self) -> Vec<Line<'static>> {
         let theme = self.context.theme();
         let line = |past: &PastRelease| {
             let PastRelease { record, snapshot, result } = past;
@@ -201,52 +212,74 @@ impl<'a> Comparison<'a> {
             let result = if record.has_failed() { Span::styled(*result, theme.error) } else { result.bold() };
             Line::from(vec![Span::styled(when, theme.label), what.into(), result, why.into()])
         };
-        PastRelease::all(self.observation).iter().rev().take(count.into()).map(line).collect()
+        PastRelease::all(self.observation).iter().rev().map(line).collect()
+    }
+
+    /// Draws what the verdict judges: the responses, or without them the CPU of both versions.
+    fn draw_charts(&self, frame: &mut Frame, area: Rect) {
+        let period = self.observation.release_record().map(|record| {
+            let length = record.minutes.map(|minutes| SignedDuration::from_mins(minutes.max(1).into()));
+            [record.at, length.and_then(|length| record.at.checked_add(length).ok()).unwrap_or(self.observation.at)]
+        });
+        let charts = Charts::new(&self.context).marking(period, "release");
+        if draw_responses(frame, area, &self.context, charts) {
+            return;
+        }
+        let running: Vec<_> = [&self.old, &self.new].into_iter().filter(|version| !version.clones.is_empty()).collect();
+        let places = Layout::horizontal(vec![Constraint::Fill(1); running.len() + 1]).split(area);
+        charts.draw(frame, places[0], Subject::Droplets);
+        for (version, place) in running.into_iter().zip(&places[1..]) {
+            charts.mean(frame, *place, Metric::Cpu, (&format!("CPU of {}", version.name), &version.clones));
+        }
     }
 
     fn draw(&self, frame: &mut Frame, area: Rect) {
-        let mut lines = self.outlook();
-        lines.push(Line::default());
-        lines.extend(self.table());
-        let lines: Vec<Line> = lines.iter().flat_map(|line| wrap(line, area.width)).collect();
-        let height = u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_add(2);
-        let event_rows = EVENT_ROWS[usize::from(area.height >= 34)];
-        let past = self.past(event_rows / 2);
-        let past: Vec<Line> =
-            past.iter().flat_map(|line| wrap(line, area.width)).take((event_rows / 2 + 1).into()).collect();
-        let past_rows = if past.is_empty() { 0 } else { u16::try_from(past.len()).unwrap_or(0) + 1 };
-        let rows = [
-            Constraint::Length(height),
-            Constraint::Fill(1),
-            Constraint::Length(past_rows),
-            Constraint::Max(event_rows),
-        ];
-        let [top, charts, history, events] = Layout::vertical(rows).areas(area);
-        let block = panel(self.context.theme(), self.title());
-        frame.render_widget(Paragraph::new(lines).block(block), top);
-        if charts.height >= 4 {
-            let places = Layout::horizontal([Constraint::Fill(1); 2]).spacing(2).areas::<2>(charts);
-            for (version, place) in [&self.old, &self.new].into_iter().zip(places) {
-                let name = format!("CPU of {}", version.name);
-                Charts::new(&self.context).mean(frame, place, Metric::Cpu, (&name, &version.clones));
-            }
-        }
-        frame.render_widget(Paragraph::new(past).block(panel(self.context.theme(), "Releases")), history);
-        draw_events(frame, events, &self.context);
+        let (theme, is_wide) = (self.context.theme(), area.width >= WIDE);
+        let wrapped =
+            |lines: Vec<Line<'static>>, width| -> Vec<Line> { lines.iter().flat_map(|it| wrap(it, width)).collect() };
+        let mut text = self.outlook();
+        text[0].spans.splice(..0, [self.title(), "  ".into()]);
+        let (text, table) = (wrapped(text, indented(area).width), self.table());
+        let past =
+            wrapped(self.past(), (if is_wide { area.width - TABLE_WIDTH } else { area.width }).saturating_sub(4));
+        let past_rows = rows_of(&past).min(area.height / 7) + 2;
+        let lists = if is_wide { (rows_of(&table) + 2).max(past_rows) } else { rows_of(&table) + past_rows };
+        let events = if area.height >= MIN_HEIGHT_WITH_EVENTS { area.height / 4 } else { 0 };
+        let charts = area.height.saturating_sub(rows_of(&text) + lists + events);
+        let heights = [rows_of(&text), if charts >= MIN_CHART { charts } else { 0 }, lists, events];
+        let [top, charts, lists, events] = Layout::vertical(heights.map(Constraint::Length)).areas(area);
+        frame.render_widget(Paragraph::new(text), indented(top));
+        self.draw_charts(frame, charts);
+        let (block, [versions, history]) = if is_wide {
+            (
+                panel(theme, "Versions".bold()),
+                Layout::horizontal([Constraint::Length(TABLE_WIDTH), Constraint::Fill(1)]).areas(lists),
+            )
+        } else {
+            (
+                Block::new().padding(Padding::horizontal(2)),
+                Layout::vertical([Constraint::Length(rows_of(&table)), Constraint::Fill(1)]).areas(lists),
+            )
+        };
+        frame.render_widget(Paragraph::new(table).block(block), versions);
+        frame.render_widget(Paragraph::new(past).block(panel(theme, "Releases".bold())), history);
+        draw_last_events(frame, events, &self.context, |event| match &event.kind {
+            EventKind::OperationEnded { kind, .. } | EventKind::OperationRefused { kind, .. } => kind.is_of_release(),
+            _ => false,
+        });
     }
 }
 
-/// Draws what has happened in releases.
-fn draw_events(frame: &mut Frame, area: Rect, context: &Context) {
-    let is_shown = |event: &Event| match &event.kind {
-        EventKind::OperationEnded { kind, .. } | EventKind::OperationRefused { kind, .. } => kind.is_of_release(),
-        _ => false,
-    };
-    let block = panel(context.theme(), "Events");
-    let inner = block.inner(area);
-    let events = context.cluster.all_events().filter(|event| is_shown(event)).take(inner.height.into());
-    let lines = events.map(|event| event_line(context, &event, u16::MAX)).flat_map(|line| wrap(&line, inner.width));
-    frame.render_widget(Paragraph::new(lines.collect::<Vec<Line>>()).block(block), area);
+/// Draws errors and response time. Returns false if the cluster has neither.
+fn draw_responses(frame: &mut Frame, area: Rect, context: &Context, charts: Charts) -> bool {
+    let is_known = |metric: &Metric| value::series(context.cluster, *metric, None).is_some_and(|it| !it.is_empty());
+    let metrics: Vec<Metric> = [Metric::Errors, Metric::ResponseTime].into_iter().filter(is_known).collect();
+    for (metric, place) in
+        metrics.iter().zip(Layout::horizontal(vec![Constraint::Fill(1); metrics.len()]).split(area).iter())
+    {
+        charts.metric(frame, *place, *metric, None);
+    }
+    !metrics.is_empty()
 }
 
 impl View for ReleasePage {
@@ -264,10 +297,27 @@ impl View for ReleasePage {
         if let Some(comparison) = Comparison::new(*context) {
             return comparison.draw(frame, area);
         }
-        let text = "No version has been released yet. `dropscale deploy` takes a snapshot of the base droplet, tries it on one new \
-                    droplet, and replaces all clones if it works.";
-        let block = panel(context.theme(), "Release");
-        let width = block.inner(area).width;
-        frame.render_widget(Paragraph::new(wrap(&context.complete(text).into(), width)).block(block), area);
+        draw_before_first(frame, area, context);
     }
+}
+
+/// Draws what a release would be compared with, and what could be released.
+fn draw_before_first(frame: &mut Frame, area: Rect, context: &Context) {
+    let key = context.key(KeyContext::Page, KeyAction::NewRelease);
+    let how = format!("Press {key} to try a snapshot on one new droplet. If it works, it replaces all clones.");
+    let lines = ["No version has been released yet.".bold().into(), how.into()];
+    let lines: Vec<Line> = lines.iter().flat_map(|line| wrap(line, indented(area).width)).collect();
+    let line = |(image, details): (&Image, String)| {
+        Line::from(vec![
+            format!("{:<VERSION_WIDTH$}  ", image.name).bold(),
+            Span::styled(details, context.theme().label),
+        ])
+    };
+    let snapshots: Vec<Line> =
+        context.cluster.observation.iter().flat_map(|seen| describe_snapshots(seen)).map(line).collect();
+    let heights = [Constraint::Length(rows_of(&lines)), Constraint::Length(area.height / 2), Constraint::Fill(1)];
+    let [text, charts, list] = Layout::vertical(heights).areas(area);
+    frame.render_widget(Paragraph::new(lines), indented(text));
+    let list = if draw_responses(frame, charts, context, Charts::new(context)) { list } else { charts.union(list) };
+    frame.render_widget(Paragraph::new(snapshots).block(panel(context.theme(), "Snapshots".bold())), list);
 }

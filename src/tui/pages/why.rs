@@ -17,7 +17,7 @@ use crate::tui::format::at_least;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{Autoscaler, Charts, Value, fact, scrollbar, scrolled_text};
+use crate::tui::widgets::{Autoscaler, Charts, Subject, Value, fact, indented, scrollbar, scrolled_text};
 use crate::worker::EventKind;
 
 /// The columns before and after the bars.
@@ -300,14 +300,15 @@ impl View for WhyPage {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let lines = lines(context, area.width);
+        let lines = lines(context, indented(area).width);
         let spare = area.height.saturating_sub(u16::try_from(lines.len()).unwrap_or(u16::MAX).saturating_add(1));
         let chart = if spare >= MIN_CHART { spare } else { 0 };
         let [text, chart] = Layout::vertical([Constraint::Fill(1), Constraint::Length(chart)]).areas(area);
+        let text = indented(text);
         let total = scrolled_text(frame, text, &lines, &mut self.scroll);
         scrollbar(frame, context.theme(), text, self.scroll.into(), text.height.into(), total);
         if !chart.is_empty() {
-            Charts::new(context).serving(frame, chart);
+            Charts::new(context).draw(frame, chart, Subject::Droplets);
         }
     }
 }

@@ -1,45 +1,55 @@
-//! Charts of metrics and of the number of droplets. Those of a page share their period and their cursor.
+//! The charts of the API's samples. Those of a page share their period and their cursor.
 
 use jiff::Timestamp;
 use ratatui::Frame;
-use ratatui::layout::{Constraint, Layout, Rect};
-use ratatui::style::{Color, Style, Stylize};
+use ratatui::layout::Rect;
+use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
-use unicode_width::UnicodeWidthStr;
 
-use super::plot::{Plot, SCALE_WIDTH};
-use super::{Period, RunningOperation, Value, end_with, panel, value};
-use crate::cluster::{Busy, Member, Metric, Scope, format_duration};
+use super::chart::{Chart, Heading, round_up};
+use super::graph::{Curve, highest};
+use super::{Period, RunningOperation, Value, end_with, value};
+use crate::cluster::{Busy, Member, Metric, Sample, Scope, Series, format_duration};
 use crate::policy::ScalingAction;
 use crate::policy::target::droplets_at_target;
-use crate::tui::Theme;
 use crate::tui::format::UNKNOWN;
 use crate::tui::status::stale_for;
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Target};
 
-/// The rows of a chart from which on the times are below it.
-const MIN_HEIGHT_WITH_TIMES: u16 = 5;
+/// The columns from one time to the next at least.
+const MIN_TIME_DISTANCE: usize = 11;
 
-/// The space between two times.
-const MIN_LABEL_DISTANCE: usize = 4;
+/// What a chart shows of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Subject {
+    /// The sum over all droplets of a metric that they share.
+    Total(Metric),
+    Droplets,
+    Metric(Metric),
+}
+
+impl Subject {
+    /// Returns what shows the traffic best: the jobs of workers, requests, or else the network.
+    #[must_use]
+    pub fn traffic(context: &Context) -> Option<Self> {
+        let is_known = |metric: &Metric| value::series(context.cluster, *metric, None).is_some_and(|it| !it.is_empty());
+        let totals = [Metric::Requests].into_iter().chain(context.cluster.policy.metrics().filter(|it| it.is_total()));
+        let network = Some(Metric::OutboundBandwidth).filter(is_known).map(Self::Metric);
+        totals.into_iter().find(is_known).map(Self::Total).or(network)
+    }
+}
 
 /// Charts with a common period.
+#[derive(Clone, Copy)]
 pub struct Charts<'a> {
     context: &'a Context<'a>,
     period: Period,
     /// The time whose values are shown instead of the current ones.
     cursor: Option<Timestamp>,
-    has_times: bool,
+    /// A part of the period that is marked, with its name.
+    marked: Option<([Timestamp; 2], &'static str)>,
     ends_now: bool,
-}
-
-/// The heading of a chart.
-struct Heading<'a> {
-    name: &'a str,
-    value: Span<'a>,
-    /// What the chart shows, if there is room.
-    note: Line<'a>,
 }
 
 impl<'a> Charts<'a> {
@@ -47,7 +57,7 @@ impl<'a> Charts<'a> {
     #[must_use]
     pub fn new(context: &'a Context<'a>) -> Self {
         let ends_now = stale_for(context.cluster, context.now).is_none();
-        Self { context, period: Period::new(context), cursor: context.settings.cursor, has_times: true, ends_now }
+        Self { context, period: Period::new(context), cursor: context.settings.cursor, marked: None, ends_now }
     }
 
     /// Shows this period instead of that of the metrics.
@@ -56,236 +66,191 @@ impl<'a> Charts<'a> {
         Self { period, cursor: None, ends_now: false, ..self }
     }
 
-    /// Leaves out the times, because another chart is below.
+    /// Marks the time between two moments, and shows no more of the past than helps to compare it.
     #[must_use]
-    pub fn without_times(&self) -> Self {
-        Self { has_times: false, ..*self }
+    pub fn marking(self, times: Option<[Timestamp; 2]>, name: &'static str) -> Self {
+        let period = times.map_or(self.period, |[start, _]| self.period.closer_to(start));
+        Self { period, marked: times.map(|times| (times, name)), ..self }
     }
 
-    /// Draws a metric of the cluster, or of one of its droplets. Returns the area of the values.
-    pub fn metric(&self, frame: &mut Frame, area: Rect, metric: Metric, member: Option<&Member>) -> Rect {
-        let context = self.context;
-        let columns = columns(area);
-        let series = value::series(context.cluster, metric, member);
-        let mut values = series.map(|series| self.period.values(series, columns, metric.busy())).unwrap_or_default();
-        let current = Value::new(context, metric, member);
-        if !values.is_empty() {
-            values = end_with(values, current.get());
+    /// Draws a chart of the cluster. Returns the area of the values.
+    pub fn draw(&self, frame: &mut Frame, area: Rect, subject: Subject) -> Rect {
+        let chart = Chart::new(area, self.context);
+        if let Subject::Total(metric) | Subject::Metric(metric) = subject {
+            self.context.target(area, Target::Chart(metric));
         }
-        let marks = if member.is_none() { self.marks(columns) } else { Vec::new() };
+        match subject {
+            Subject::Total(metric) => self.total(frame, &chart, metric),
+            Subject::Droplets => self.droplets(frame, &chart),
+            Subject::Metric(metric) => self.metric(frame, area, metric, None),
+        }
+        chart.graph.area
+    }
+
+    /// Draws a metric of the cluster, or of one of its droplets.
+    pub fn metric(&self, frame: &mut Frame, area: Rect, metric: Metric, member: Option<&Member>) {
+        let (context, chart) = (self.context, Chart::new(area, self.context));
+        let (series, current) = (value::series(context.cluster, metric, member), Value::new(context, metric, member));
+        let counts = self.period.counts(&context.cluster.history.serving, chart.capacity());
         // The API forgets the metrics of deleted droplets.
-        let is_partial = metric.scope() == Scope::Droplet && marks.iter().any(|(_, is_up)| !is_up);
-        let heading = Heading {
-            name: metric.title(),
-            value: match self.cursor {
-                Some(at) => metric_value(self.value_at(at, &values), metric),
-                None => current.span(context),
-            },
-            note: Line::styled(if is_partial { "without deleted droplets" } else { "" }, context.theme().label),
-        };
-        if member.is_none() {
-            context.target(area, Target::Chart(metric));
-        }
-        self.draw_metric(frame, area, metric, heading, &values, &marks)
+        let has_shrunk = counts.windows(2).any(|pair| pair[1].is_some() && pair[1] < pair[0]);
+        let is_partial = member.is_none() && metric.scope() == Scope::Droplet && has_shrunk;
+        let note = Span::styled(if is_partial { "without deleted droplets" } else { "" }, context.theme().label);
+        let heading =
+            Heading { name: metric.title(), value: self.value(&chart, series, metric, current.span(context)), note };
+        let values = series.map(|series| self.period.values(series, chart.capacity(), metric.busy()));
+        self.draw_metric(frame, &chart, metric, heading, &end_with(values.unwrap_or_default(), current.get()));
     }
 
     /// Draws the mean of a metric over some droplets.
     pub fn mean(&self, frame: &mut Frame, area: Rect, metric: Metric, (name, members): (&str, &[&Member])) {
-        let columns = columns(area);
+        let chart = Chart::new(area, self.context);
         let all: Vec<Vec<Option<f64>>> = members
             .iter()
             .filter_map(|member| value::series(self.context.cluster, metric, Some(member)))
-            .map(|series| self.period.values(series, columns, metric.busy()))
+            .map(|series| self.period.values(series, chart.capacity(), metric.busy()))
             .collect();
         let values: Vec<Option<f64>> =
-            (0..columns).map(|column| value::mean_of(all.iter().filter_map(|values| values[column]))).collect();
+            (0..chart.capacity()).map(|index| value::mean_of(all.iter().filter_map(|values| values[index]))).collect();
         let mean = value::mean(members, metric);
-        let heading = Heading { name, value: metric_value(mean, metric), note: Line::default() };
-        self.draw_metric(frame, area, metric, heading, &end_with(values, mean), &[]);
+        let heading = Heading { name, value: number(mean, metric).into(), note: Span::default() };
+        self.draw_metric(frame, &chart, metric, heading, &end_with(values, mean));
     }
 
-    fn draw_metric(
-        &self,
-        frame: &mut Frame,
-        area: Rect,
-        metric: Metric,
-        heading: Heading,
-        line: &[Option<f64>],
-        marks: &[(usize, bool)],
-    ) -> Rect {
-        let theme = self.context.theme();
+    fn draw_metric(&self, frame: &mut Frame, chart: &Chart, metric: Metric, heading: Heading, values: &[Option<f64>]) {
         let limits = MetricLimits::new(metric, &self.context.cluster.policy);
-        let guides: Vec<f64> = [limits.limit(), limits.down].into_iter().flatten().collect();
-        let style = |value| theme.zone(limits.zone(value));
-        let top = round_up(limits.top(Plot::highest(line)));
-        let plot = Plot { line, compared: None, top, guides: &guides, marks, style: &style, theme };
-        self.draw(frame, area, heading, plot)
+        let guides: Vec<f64> = [limits.down, limits.limit()].into_iter().flatten().collect();
+        let style = &|index: usize, height| {
+            // Otherwise the bottom of every column would be warm.
+            let value = values[index].filter(|_| metric.busy() == Busy::Low).unwrap_or(height);
+            self.context.theme().zone(limits.zone(value))
+        };
+        self.finish(
+            frame,
+            chart,
+            heading,
+            &Curve { values, top: round_up(limits.top(highest(values))), style },
+            &guides,
+        );
     }
 
-    /// Draws the number of serving droplets over the number that was needed. Returns the area of the values.
-    pub fn serving(&self, frame: &mut Frame, area: Rect) -> Rect {
+    fn total(&self, frame: &mut Frame, chart: &Chart, metric: Metric) {
+        let (context, calm) = (self.context, self.context.theme().calm);
+        let series = value::total(context.cluster, metric);
+        let current = Value::new(context, metric, None).replace(series.last().map(|sample| sample.value));
+        let name =
+            if metric == Metric::Requests { "Requests".to_owned() } else { format!("{} in all", metric.title()) };
+        let value = self.value(chart, Some(&series), metric, current.span_in(context, calm));
+        let values = &self.period.values(&series, chart.capacity(), Busy::High);
+        let curve = Curve { values, top: round_up(highest(values).max(1.0) * 1.05), style: &|_, _| calm };
+        self.finish(frame, chart, Heading { name: &name, value, note: Span::default() }, &curve, &[]);
+    }
+
+    /// Draws the number of serving droplets, and above it those that were missing.
+    fn droplets(&self, frame: &mut Frame, chart: &Chart) {
         let (cluster, theme) = (self.context.cluster, self.context.theme());
-        let policy = &cluster.policy;
-        let columns = columns(area);
         let count = cluster.observation.as_ref().map(|observation| observation.serving().count());
-        let line = end_with(self.period.counts(&cluster.history.serving, columns), count.map(|count| count as f64));
-        let needed = self.needed(&line);
+        let serving =
+            end_with(self.period.counts(&cluster.history.serving, chart.capacity()), count.map(|it| it as f64));
         // During an outage, the number is outdated.
         let sign = if stale_for(cluster, self.context.now).is_some() { "~" } else { "" };
         let text = match (self.cursor, count, expected_count(self.context)) {
-            (Some(at), ..) => self.value_at(at, &line).map_or(UNKNOWN.to_owned(), |count| format!("{count:.0}")),
+            (Some(at), ..) => value::serving_at(cluster, at).map_or(UNKNOWN.to_owned(), |count| format!("{count:.0}")),
             (None, Some(count), Some(expected)) if expected != count => format!("{sign}{count} → {expected}"),
             (None, Some(count), _) => format!("{sign}{count}"),
             (None, None, _) => UNKNOWN.to_owned(),
         };
-        let is_known = needed.iter().any(Option::is_some);
-        let mut note = vec![Span::styled("▄ serving", theme.capacity)];
-        if is_known {
-            note.push(Span::styled("  ░ needed", theme.calm));
+        let values = &self.with_shortage(&serving);
+        let note = match (cluster.policy.min, cluster.policy.max) {
+            _ if *values != serving => Span::styled("▄ missing", theme.warning),
+            (_, 0) => Span::default(),
+            (min, max) => Span::styled(format!("{min} to {max} allowed"), theme.label),
+        };
+        let heading =
+            Heading { name: "Droplets", value: self.at_cursor(Span::styled(text, theme.capacity).bold()), note };
+        let style = &|index: usize, height| if Some(height) > serving[index] { theme.warning } else { theme.capacity };
+        let curve = Curve { values, top: round_up(highest(values) + 0.5).ceil(), style };
+        self.finish(frame, chart, heading, &curve, &[]);
+    }
+
+    /// Raises the numbers of droplets to those that would have kept the metrics at their targets.
+    fn with_shortage(&self, serving: &[Option<f64>]) -> Vec<Option<f64>> {
+        let (policy, mut raised) = (&self.context.cluster.policy, serving.to_vec());
+        for metric in policy.targets.keys() {
+            let Some(series) = value::series(self.context.cluster, *metric, None) else { continue };
+            let needed = |sample: &Sample| {
+                let serving = value::serving_at(self.context.cluster, sample.at)?;
+                let needed = droplets_at_target(policy, *metric, sample.value, serving)?;
+                Some(Sample {
+                    value: if needed > serving * MetricLimits::TOLERANCE { needed.ceil() } else { 0.0 },
+                    ..*sample
+                })
+            };
+            let needed =
+                self.period.peaks(&Series::new(series.samples().iter().filter_map(needed)), serving.len(), Busy::High);
+            for (raised, needed) in raised.iter_mut().zip(needed) {
+                *raised = raised.map(|count| count.max(needed.unwrap_or(0.0)));
+            }
         }
-        let heading = Heading { name: "Droplets", value: Span::styled(text, theme.capacity).bold(), note: note.into() };
-        let highest = Plot::highest(&line).max(Plot::highest(&needed));
-        // Without targets, the limits say how far the number can change. A maximum far above it would flatten the chart.
-        let (min, max) = (policy.min as f64, policy.max as f64);
-        let has_limits = !is_known && policy.max > 0;
-        let guides: Vec<f64> = [min, max].into_iter().filter(|it| has_limits && *it <= highest * 2.0).collect();
-        let top = round_up(guides.iter().copied().fold(highest, f64::max) + 0.5).ceil();
-        let style = |_| theme.capacity;
-        let compared = Some(needed.as_slice());
-        let plot = Plot { line: &line, compared, top, guides: &guides, marks: &[], style: &style, theme };
-        self.draw(frame, area, heading, plot)
+        raised
     }
 
     /// Draws the number of errors that `count` returns for the end of each column.
     pub fn errors(&self, frame: &mut Frame, area: Rect, name: &str, count: impl Fn(Timestamp) -> Option<f64>) {
-        let (theme, columns) = (self.context.theme(), columns(area));
-        let ends = (1..=columns).map(|next| self.period.start_of(next, columns).unwrap_or(self.period.end));
-        let line: Vec<Option<f64>> = ends.map(&count).collect();
-        let value = count(self.period.end).map_or(UNKNOWN.to_owned(), |count| count.to_string()).bold();
-        let style = |count| if count > 0.0 { theme.error } else { theme.calm };
+        let (theme, chart) = (self.context.theme(), Chart::new(area, self.context));
+        let ends =
+            (1..=chart.capacity()).map(|next| self.period.start_of(next, chart.capacity()).unwrap_or(self.period.end));
+        let values: &Vec<Option<f64>> = &ends.map(&count).collect();
+        let value = count(self.period.end).map_or(UNKNOWN.to_owned(), |count| count.to_string()).bold().into();
+        let style = &|_, count| if count > 0.0 { theme.error } else { theme.calm };
+        let note = Span::styled(format!("over {}", format_duration(self.period.range)), theme.label);
         // A single error must not fill the chart.
-        let top = round_up(Plot::highest(&line).max(5.0));
-        let theme = &Theme { calm: theme.error, ..*theme };
-        let plot = Plot { line: &line, compared: None, top, guides: &[], marks: &[], style: &style, theme };
-        let note = Line::styled(format!("over {}", format_duration(self.period.range)), theme.label);
-        self.draw(frame, area, Heading { name, value, note }, plot);
+        let curve = Curve { values, top: round_up(highest(values).max(5.0)), style };
+        self.finish(frame, &chart, Heading { name, value, note }, &curve, &[]);
     }
 
-    /// Returns how many droplets would have kept the metrics at their targets.
-    fn needed(&self, serving: &[Option<f64>]) -> Vec<Option<f64>> {
-        let policy = &self.context.cluster.policy;
-        let mut needed = vec![None; serving.len()];
-        for metric in policy.targets.keys() {
-            let Some(series) = value::series(self.context.cluster, *metric, None) else { continue };
-            let values = self.period.values(series, serving.len(), Busy::High);
-            for ((needed, value), serving) in needed.iter_mut().zip(values).zip(serving) {
-                let droplets = value.zip(*serving).and_then(|(value, n)| droplets_at_target(policy, *metric, value, n));
-                *needed = droplets.into_iter().chain(*needed).reduce(f64::max);
-            }
-        }
-        needed
+    /// Returns the current value, or the one that was measured at the cursor.
+    fn value(&self, chart: &Chart, series: Option<&Series>, metric: Metric, current: Span<'static>) -> Line<'static> {
+        let Some(at) = self.cursor else { return current.into() };
+        let columns = chart.graph.area.width.into();
+        let peak = |series| self.period.peaks(series, columns, metric.busy())[self.period.column_of(at, columns)?];
+        self.at_cursor(number(series.and_then(peak), metric))
     }
 
-    /// Returns the columns where droplets came or went. Changes that follow each other in the same direction have one mark.
-    fn marks(&self, columns: usize) -> Vec<(usize, bool)> {
-        let counts = self.period.counts(&self.context.cluster.history.serving, columns);
-        let changes = counts.windows(2).enumerate().filter_map(|(column, pair)| {
-            let [before, after] = [pair[0]?, pair[1]?];
-            before.total_cmp(&after).is_ne().then_some((column + 1, after > before))
-        });
-        let mut marks: Vec<(usize, bool)> = changes.collect();
-        marks.dedup_by_key(|(_, is_up)| *is_up);
-        marks
+    fn at_cursor(&self, value: Span<'static>) -> Line<'static> {
+        let time = self.cursor.map(|at| Span::styled(format!(" at {}", self.time(at)), self.context.theme().warning));
+        [value].into_iter().chain(time).collect()
     }
 
-    fn value_at(&self, at: Timestamp, values: &[Option<f64>]) -> Option<f64> {
-        *values.get(self.period.column_of(at, values.len())?)?
+    fn time(&self, at: Timestamp) -> String {
+        let format = if self.period.range.as_secs() > 24 * 3600 { "%a %H:%M" } else { "%H:%M" };
+        at.to_zoned_datetime(self.context.options.zone.clone()).strftime(format).to_string()
     }
 
-    fn draw(&self, frame: &mut Frame, area: Rect, heading: Heading, plot: Plot) -> Rect {
-        let theme = self.context.theme();
-        let room = usize::from(area.width).saturating_sub(heading.value.width() + 2);
-        let name = heading.name.get(..room.min(heading.name.width())).unwrap_or(heading.name);
-        let title = Line::from(vec![name.into(), " ".into(), heading.value]);
-        let has_note = heading.note.width() > 0 && title.width() + heading.note.width() + 6 <= area.width.into();
-        let mut block = panel(theme, title);
-        if has_note {
-            let mut note = heading.note;
-            note.spans.insert(0, " ".into());
-            block = block.title(note.right_aligned());
-        }
-        let inner = block.inner(area);
-        // A block visits every cell of its area, and only the heading is visible.
-        frame.render_widget(block, Rect { height: area.height.min(1), ..area });
-        let times = u16::from(self.has_times && area.height >= MIN_HEIGHT_WITH_TIMES);
-        let [body, times] = Layout::vertical([Constraint::Fill(1), Constraint::Length(times)]).areas(inner);
-        let values =
-            Rect { x: body.x + SCALE_WIDTH.min(body.width), width: body.width.saturating_sub(SCALE_WIDTH), ..body };
-        if plot.line.iter().all(Option::is_none) {
-            let text = if self.context.cluster.observation.is_some() { "no data" } else { "" };
-            frame.render_widget(Span::styled(text, theme.label).into_centered_line(), body);
-            return values;
-        }
-        frame.render_widget(plot, body);
-        self.draw_cursor(frame, values);
-        self.draw_times(frame, Rect { x: values.x, width: values.width, ..times });
-        values
-    }
-
-    fn draw_cursor(&self, frame: &mut Frame, values: Rect) {
-        let column = self.cursor.and_then(|at| self.period.column_of(at, values.width.into()));
-        let Some(x) = column.and_then(|column| Some(values.x + u16::try_from(column).ok()?)) else { return };
-        for y in values.top()..values.bottom() {
-            let cell = &mut frame.buffer_mut()[(x, y)];
-            if matches!(cell.symbol(), " " | "╌" | "░") {
-                cell.set_symbol("│").set_style(Style::new().fg(Color::Reset));
-            }
-        }
-    }
-
-    fn draw_times(&self, frame: &mut Frame, area: Rect) {
-        if area.is_empty() {
+    /// Draws a chart with the times, the cursor and the marked part.
+    fn finish(&self, frame: &mut Frame, chart: &Chart, heading: Heading, curve: &Curve, guides: &[f64]) {
+        chart.draw(frame, heading, curve, guides);
+        if curve.values.iter().all(Option::is_none) {
             return;
         }
-        let columns = usize::from(area.width);
-        let label = |at| time_label(self.context, self.period, at);
-        let width = label(self.period.end).len();
-        let place = |column: usize, width: u16| {
-            let x = (area.x + u16::try_from(column).unwrap_or(0)).saturating_sub(width / 2);
-            Rect { x: x.clamp(area.x, area.right() - width.min(area.width)), width: width.min(area.width), ..area }
-        };
-        let mut used = Vec::new();
+        let (index, label): (_, Style) = (|at| self.period.column_of(at, chart.capacity()), self.context.theme().label);
+        if let Some(([start, end], name)) = self.marked
+            && let Some(last) = index(end)
+        {
+            chart.draw_span(frame, [index(start).unwrap_or(0), last], name);
+        }
+        self.cursor.and_then(index).inspect(|index| chart.draw_cursor(frame, *index));
         if self.ends_now {
-            used.push(place(columns, 6));
-            frame.render_widget(Line::styled("now", self.context.theme().label).right_aligned(), used[0]);
+            chart.draw_time(frame, chart.capacity(), "now", label);
         }
-        if let Some((column, at)) = self.cursor.and_then(|at| Some((self.period.column_of(at, columns)?, at))) {
-            let text = format!(" {} ", label(at));
-            used.push(place(column, u16::try_from(text.len()).unwrap_or(0)));
-            frame.render_widget(Span::styled(text, self.context.theme().selected), used[used.len() - 1]);
-        }
-        for at in self.period.ticks(columns / (width + MIN_LABEL_DISTANCE), &self.context.options.zone) {
-            let Some(column) = self.period.column_of(at, columns) else { continue };
-            let place = place(column, u16::try_from(width).unwrap_or(0));
-            if !used.iter().any(|other| other.intersects(place)) {
-                frame.render_widget(Span::styled(label(at), self.context.theme().label), place);
-            }
+        let most = (usize::from(chart.graph.area.width) / MIN_TIME_DISTANCE).max(2);
+        for at in self.period.ticks(most, &self.context.options.zone) {
+            index(at).inspect(|index| chart.draw_time(frame, *index, &self.time(at), label));
         }
     }
 }
 
-/// Returns the number of values that fit into a chart.
-fn columns(area: Rect) -> usize {
-    area.width.saturating_sub(SCALE_WIDTH).into()
-}
-
-/// Formats a time below a chart, or at its cursor.
-fn time_label(context: &Context, period: Period, at: Timestamp) -> String {
-    let format = if period.range.as_secs() > 24 * 3600 { "%a %H:%M" } else { "%H:%M" };
-    at.to_zoned_datetime(context.options.zone.clone()).strftime(format).to_string()
-}
-
-fn metric_value(value: Option<f64>, metric: Metric) -> Span<'static> {
+fn number(value: Option<f64>, metric: Metric) -> Span<'static> {
     value.map_or(UNKNOWN.to_owned(), |value| metric.format(value)).bold()
 }
 
@@ -298,24 +263,5 @@ fn expected_count(context: &Context) -> Option<usize> {
         ScalingAction::Up => Some(others + operation.clones.len()),
         ScalingAction::Down => Some(others),
         ScalingAction::NoChange => None,
-    }
-}
-
-/// Rounds up to a number that is easy to read.
-pub(super) fn round_up(value: f64) -> f64 {
-    const STEPS: [f64; 9] = [1.0, 1.5, 2.0, 2.5, 3.0, 4.0, 5.0, 6.0, 8.0];
-    let scale = 10_f64.powf(value.max(f64::MIN_POSITIVE).log10().floor());
-    let step = STEPS.into_iter().find(|step| step * scale >= value * 0.9999);
-    step.unwrap_or(10.0) * scale
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn scales_end_at_round_numbers() {
-        let numbers = [0.72, 1.0, 7.0, 81.0, 338.0, 10_500.0].map(|value| round_up(value).to_string());
-        assert_eq!(numbers, ["0.8", "1", "8", "100", "400", "15000"]);
     }
 }

@@ -14,12 +14,12 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
+use ratatui::widgets::Block;
 use serde_json::json;
 
-use super::graph::Graph;
+use super::graph::{Curve, Graph, highest};
 use super::live::droplet_values;
-use super::plot::Plot;
-use super::{Period, RowSelection, Value, end_with, panel, scrollbar, value};
+use super::{Period, RowSelection, Value, end_with, heading, indented, note, panel, value};
 use crate::cluster::{Busy, Member, Metric, Oddity, Outliers, Role, Scope, dollars, elapsed};
 use crate::column::Column;
 use crate::findings::FindingKind;
@@ -33,6 +33,9 @@ use crate::tui::view::{Context, Target};
 
 /// The most droplets for which the page reserves rows before they exist.
 const MAX_RESERVED: usize = 8;
+
+/// In a lower terminal, the border would take two droplets' rows.
+const MIN_HEIGHT_WITH_BORDER: u16 = 30;
 
 /// The droplets to show, in their order.
 pub struct DropletTable<'a> {
@@ -101,25 +104,32 @@ impl<'a> DropletTable<'a> {
     /// Returns the height with one row for each droplet. It includes those that scaling up may add, so that the page does not
     /// change with each of them.
     #[must_use]
-    pub fn height(&self) -> u16 {
+    pub fn height(&self, frame: &Frame) -> u16 {
         let count = self.members.len().max(self.context.cluster.policy.max.min(MAX_RESERVED));
-        u16::try_from(count).unwrap_or(u16::MAX).saturating_add(1)
+        let around = if has_border(frame) { 3 } else { 1 + u16::from(self.is_filtered()) };
+        u16::try_from(count).unwrap_or(u16::MAX).saturating_add(around)
     }
 
-    /// Draws the table. It only has a heading while it is filtered.
+    fn is_filtered(&self) -> bool {
+        !self.context.filter.trim().is_empty()
+    }
+
+    /// Draws the table. In a small terminal, it only has a title while it is filtered.
     pub fn draw(&self, frame: &mut Frame, area: Rect, selection: &mut RowSelection) {
         let theme = self.context.theme();
-        let heading = Constraint::Length(u16::from(!self.context.filter.trim().is_empty()));
-        let [heading, header, body] =
-            Layout::vertical([heading, Constraint::Length(1), Constraint::Fill(1)]).areas(area);
-        frame.render_widget(panel(theme, self.title()).title(self.counts().right_aligned()), heading);
-        let visible = selection.visible_rows(&self.ids(), body.height.into());
-        let shown = &self.members[visible.clone()];
-        self.draw_rows(frame, header, &body.rows().zip(shown.iter().copied()).collect::<Vec<_>>(), selection.id());
-        if shown.is_empty() {
+        let (block, area) = match has_border(frame) {
+            true => (panel(theme, self.title()).title(self.counts()), area),
+            false if self.is_filtered() => (heading(theme, self.title()).title(self.counts()), indented(area)),
+            false => (Block::new(), indented(area)),
+        };
+        let [header, body] = Layout::vertical([Constraint::Length(1), Constraint::Fill(1)]).areas(block.inner(area));
+        frame.render_widget(block, area);
+        let rows = selection.place(frame, body, self.context, &self.ids());
+        let rows: Vec<(Rect, &Member)> = rows.into_iter().map(|(row, index)| (row, self.members[index])).collect();
+        self.draw_rows(frame, header, &rows, selection.id());
+        if self.members.is_empty() {
             frame.render_widget(Line::styled(self.explain_emptiness(), theme.label).centered(), body);
         }
-        scrollbar(frame, theme, body, visible.start, visible.len(), self.members.len());
     }
 
     /// Draws the titles of the columns, and droplets in any rows below them.
@@ -132,11 +142,8 @@ impl<'a> DropletTable<'a> {
             self.context.target(title, Target::Column(column));
             self.draw_column(frame, title, rows, column);
         }
-        for (row, member) in rows {
-            self.context.target(*row, Target::Row(member.droplet.id.0));
-            if selected == Some(member.droplet.id.0) {
-                frame.buffer_mut().set_style(Rect { width: columns[0].1, ..*row }, theme.selected);
-            }
+        if let Some((row, _)) = rows.iter().find(|(_, member)| selected == Some(member.droplet.id.0)) {
+            frame.buffer_mut().set_style(Rect { width: columns[0].1, ..*row }, theme.selected);
         }
     }
 
@@ -152,13 +159,20 @@ impl<'a> DropletTable<'a> {
         }
     }
 
-    fn title(&self) -> String {
-        format!("Droplets matching {:?}", self.context.filter.trim())
+    fn title(&self) -> Span<'static> {
+        let filter = self.context.filter.trim();
+        if self.is_filtered() { format!("Droplets matching {filter:?}").bold() } else { "Each droplet".bold() }
     }
 
     fn counts(&self) -> Line<'static> {
-        let total = self.context.cluster.observation.as_ref().map_or(0, |observation| observation.count());
-        Line::styled(format!(" {} of {total}", self.members.len()), self.context.theme().label)
+        let text = match &self.context.cluster.observation {
+            Some(seen) if self.is_filtered() => format!("{} of {}", self.members.len(), seen.count()),
+            Some(seen) if self.context.cluster.group.is_none() => {
+                format!("{} of {} serve", seen.serving().count(), seen.count())
+            }
+            _ => String::new(),
+        };
+        note(Span::styled(text, self.context.theme().label))
     }
 
     fn explain_emptiness(&self) -> &'static str {
@@ -266,12 +280,12 @@ impl<'a> DropletTable<'a> {
         };
         let graphs = places.map(|place| Graph::new(place, context.options));
         let charts: Vec<_> = graphs.zip(members).filter_map(|(graph, it)| Some((graph, values(graph, it)?))).collect();
-        let highest = charts.iter().map(|(_, values)| Plot::highest(values)).fold(0.0, f64::max);
+        let peak = charts.iter().map(|(_, values)| highest(values)).fold(0.0, f64::max);
         let is_percent = live.is_some_and(|(_, gauge)| gauge.is_percent());
-        let top = if is_percent { 100.0 } else { MetricLimits::new(metric, &context.cluster.policy).top(highest) };
+        let top = if is_percent { 100.0 } else { MetricLimits::new(metric, &context.cluster.policy).top(peak) };
+        let style = &|_, number| value::style(context, metric, number, live.is_some());
         for (graph, values) in charts {
-            graph
-                .draw(frame.buffer_mut(), &values, top, |number| value::style(context, metric, number, live.is_some()));
+            graph.draw(frame.buffer_mut(), &Curve { values: &values, top, style });
         }
     }
 
@@ -283,6 +297,10 @@ impl<'a> DropletTable<'a> {
         let mut images = observation.members.iter().filter(|m| m.role != Role::Guest).map(|m| observation.image_of(m));
         images.next().is_some_and(|first| images.any(|image| image != first))
     }
+}
+
+fn has_border(frame: &Frame) -> bool {
+    frame.area().height >= MIN_HEIGHT_WITH_BORDER
 }
 
 fn label(kind: &FindingKind) -> Option<&'static str> {

@@ -1,8 +1,8 @@
-//! A filled area without a scale: braille with two values per column, or blocks with one.
+//! Draws values as a filled area: braille with two values per column, or blocks with one. Every chart and sparkline uses it.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
-use ratatui::style::Style;
+use ratatui::style::{Modifier, Style};
 
 use crate::tui::Options;
 
@@ -12,18 +12,32 @@ const BLOCKS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇',
 const DOTS: [[u32; 5]; 2] = [[0, 0x40, 0x44, 0x46, 0x47], [0, 0x80, 0xa0, 0xb0, 0xb8]];
 const EMPTY_BRAILLE: u32 = 0x2800;
 
-/// The place and the characters of a chart.
+/// The values of a graph.
+pub struct Curve<'a> {
+    /// `None` leaves a gap.
+    pub values: &'a [Option<f64>],
+    /// The value at the top.
+    pub top: f64,
+    /// Returns the style of the value with this index, at this height.
+    pub style: &'a dyn Fn(usize, f64) -> Style,
+}
+
+/// The place and the characters of a graph.
 #[derive(Clone, Copy)]
 pub struct Graph {
-    area: Rect,
+    pub area: Rect,
     is_braille: bool,
+    /// What sets the area off from its upper edge.
+    fill: Modifier,
 }
 
 impl Graph {
     #[must_use]
     pub fn new(area: Rect, options: &Options) -> Self {
         // In a single row, blocks have twice as many heights.
-        Self { area, is_braille: options.has_braille && !options.ascii && area.height > 1 }
+        let is_braille = options.has_braille && !options.ascii && area.height > 1;
+        let may_dim = is_braille && options.theme.border != Style::new();
+        Self { area, is_braille, fill: if may_dim { Modifier::DIM } else { Modifier::empty() } }
     }
 
     #[must_use]
@@ -37,22 +51,50 @@ impl Graph {
         self.area.width.saturating_mul(self.values_per_column())
     }
 
-    /// Draws the values. `None` leaves a gap.
-    pub fn draw(self, buffer: &mut Buffer, values: &[Option<f64>], top: f64, style: impl Fn(f64) -> Style) {
-        let per_row = if self.is_braille { 4 } else { 8 };
-        for (x, column) in (self.area.left()..self.area.right()).zip(values.chunks(self.values_per_column().into())) {
-            let Some(highest) = column.iter().flatten().copied().reduce(f64::max) else { continue };
-            let steps = usize::from(self.area.height) * per_row;
-            let heights =
-                [0, 1].map(|side| column.get(side).copied().flatten().map_or(0, |it| height(it / top, steps)));
+    /// Returns the column of the value with this index.
+    #[must_use]
+    pub fn x_of(self, index: usize) -> u16 {
+        self.area.x.saturating_add(u16::try_from(index).unwrap_or(u16::MAX) / self.values_per_column())
+    }
+
+    /// Returns the row in which a share of the height ends.
+    #[must_use]
+    pub fn y_of(self, share: f64) -> u16 {
+        let rows = height(share, self.steps()).div_ceil(self.steps_per_row());
+        self.area.bottom().saturating_sub(u16::try_from(rows).unwrap_or(0))
+    }
+
+    fn steps_per_row(self) -> usize {
+        if self.is_braille { 4 } else { 8 }
+    }
+
+    fn steps(self) -> usize {
+        usize::from(self.area.height) * self.steps_per_row()
+    }
+
+    pub fn draw(self, buffer: &mut Buffer, curve: &Curve) {
+        let (per_row, per_column) = (self.steps_per_row(), usize::from(self.values_per_column()));
+        let value = |index: usize| curve.values.get(index).copied().flatten();
+        let steps = |index: usize| value(index).map(|value| height(value / curve.top, self.steps()));
+        for (x, first) in (self.area.left()..self.area.right()).zip((0..).step_by(per_column)) {
+            let known = (first..first + per_column).filter_map(|index| Some((index, value(index)?)));
+            let Some((index, highest)) = known.max_by(|a, b| a.1.total_cmp(&b.1)) else { continue };
+            let heights = [0, per_column - 1].map(|side| steps(first + side).unwrap_or(0));
+            // On a slope, the curve reaches down to its neighbours.
+            let edge = (first.saturating_sub(1)..=first + per_column).filter_map(steps).min().unwrap_or(0);
             for (row, y) in (self.area.top()..self.area.bottom()).rev().enumerate() {
-                let symbol = match heights.map(|height| height.saturating_sub(row * per_row).min(per_row)) {
+                let (below, above) = (row * per_row, (row + 1) * per_row);
+                let symbol = match heights.map(|height| height.saturating_sub(below).min(per_row)) {
                     [0, 0] => break,
                     [left, right] if self.is_braille => char::from_u32(EMPTY_BRAILLE | DOTS[0][left] | DOTS[1][right]),
                     [eighths, _] => Some(BLOCKS[eighths]),
                 };
+                let middle = (below + above) as f64 / 2.0 / self.steps() as f64 * curve.top;
+                let style = (curve.style)(index, if above >= heights[0].max(heights[1]) { highest } else { middle });
+                let style = if above < edge { style.add_modifier(self.fill) } else { style };
                 if let Some((cell, symbol)) = buffer.cell_mut((x, y)).zip(symbol) {
-                    cell.set_char(symbol).set_style(style(highest));
+                    cell.reset();
+                    cell.set_char(symbol).set_style(style);
                 }
             }
         }
@@ -65,20 +107,40 @@ pub fn height(share: f64, steps: usize) -> usize {
     ((share * steps as f64).round() as usize).max(1).min(steps)
 }
 
+#[must_use]
+pub fn highest(values: &[Option<f64>]) -> f64 {
+    values.iter().flatten().copied().fold(0.0, f64::max)
+}
+
 #[cfg(test)]
 mod tests {
+    use ratatui::style::Color;
+
     use super::*;
+
+    fn draw(area: Rect, is_braille: bool, curve: &Curve) -> Buffer {
+        let mut buffer = Buffer::empty(area);
+        Graph { area, is_braille, fill: Modifier::DIM }.draw(&mut buffer, curve);
+        buffer
+    }
 
     #[test]
     fn zero_is_visible_and_a_gap_is_not() {
-        let draw = |width, is_braille| {
-            let area = Rect::new(0, 0, width, 2);
-            let mut buffer = Buffer::empty(area);
-            let values = [Some(0.0), Some(50.0), None, None, Some(75.0), Some(200.0)];
-            Graph { area, is_braille }.draw(&mut buffer, &values, 100.0, |_| Style::new());
-            buffer
+        let values = &[Some(0.0), Some(50.0), None, None, Some(75.0), Some(200.0)];
+        let symbols = |width, is_braille| -> String {
+            let buffer =
+                draw(Rect::new(0, 0, width, 2), is_braille, &Curve { values, top: 100.0, style: &|_, _| Style::new() });
+            buffer.content.iter().map(ratatui::buffer::Cell::symbol).collect()
         };
-        assert_eq!(draw(3, true), Buffer::with_lines(["  ⣼", "⣸ ⣿"]));
-        assert_eq!(draw(6, false), Buffer::with_lines(["    ▄█", "▁█  ██"]));
+        assert_eq!(symbols(3, true), ["  ⣼", "⣸ ⣿"].concat());
+        assert_eq!(symbols(6, false), ["    ▄█", "▁█  ██"].concat());
+    }
+
+    #[test]
+    fn only_the_edge_is_bright_and_only_what_exceeds_a_limit_is_warm() {
+        let style = &|_, height| Style::new().fg(if height > 50.0 { Color::Red } else { Color::Blue });
+        let buffer = draw(Rect::new(0, 0, 1, 4), true, &Curve { values: &[Some(90.0); 2], top: 100.0, style });
+        let cells: Vec<_> = buffer.content.iter().map(|cell| (cell.fg, cell.modifier == Modifier::DIM)).collect();
+        assert_eq!(cells, [(Color::Red, false), (Color::Red, true), (Color::Blue, true), (Color::Blue, true)]);
     }
 }

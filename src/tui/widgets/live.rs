@@ -9,16 +9,16 @@ use ratatui::layout::Rect;
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
-use super::graph::Graph;
-use super::plot::Plot;
-use super::{panel, value};
+use super::chart::{Chart, Heading, round_up};
+use super::graph::{Curve, Graph, highest};
+use super::value;
 use crate::cluster::{DropletId, Member, format_duration, short_list};
 use crate::findings::Level;
 use crate::keymap::KeyAction;
 use crate::live::{Anomaly, Gauge, KEPT_S, Silence};
 use crate::ssh::check_running;
 use crate::tui::Theme;
-use crate::tui::format::{UNKNOWN, clock, fit_name};
+use crate::tui::format::{UNKNOWN, clock};
 use crate::tui::live::Live;
 use crate::tui::view::{Context, Effect, Hint};
 
@@ -48,37 +48,54 @@ fn values(live: &Live, graph: Graph, value: impl Fn(i64) -> Option<f64>) -> Vec<
     live.timeline.peaks(graph.capacity(), live.seconds_per_dot * 2 / i64::from(graph.values_per_column()), value)
 }
 
-/// Draws a chart with a heading: of a droplet, or the mean of all that serve.
-pub fn draw_chart(frame: &mut Frame, area: Rect, context: &Context, gauge: Gauge, member: Option<&Member>) {
-    let (Some(live), theme) = (context.live, context.theme()) else { return };
-    let graph = Graph::new(panel(theme, "").inner(area), context.options);
+/// Draws the chart of a droplet, or of the mean of all that serve. `note` says more about the value.
+pub fn draw_chart(
+    frame: &mut Frame,
+    area: Rect,
+    context: &Context,
+    gauge: Gauge,
+    member: Option<&Member>,
+    note: String,
+) {
+    let (Some(live), theme, chart) = (context.live, context.theme(), Chart::new(area, context)) else { return };
     let timeline = &live.timeline;
     // A sum would count silent droplets as zero.
     let cluster = |second| value::mean_of(timeline.serving(gauge, second));
     let (values, current) = match member.map(|member| &member.droplet) {
-        Some(droplet) => {
-            (droplet_values(live, graph, gauge, droplet.id), timeline.sample(droplet).ok().and_then(|it| it.get(gauge)))
-        }
-        None => (values(live, graph, cluster), cluster(timeline.second)),
+        Some(droplet) => (
+            droplet_values(live, chart.graph, gauge, droplet.id),
+            timeline.sample(droplet).ok().and_then(|it| it.get(gauge)),
+        ),
+        None => (values(live, chart.graph, cluster), cluster(timeline.second)),
     };
-    let style = |value| gauge_style(theme, gauge, value);
+    let style = &|_, value| gauge_style(theme, gauge, value);
     let number =
-        current.map_or(Span::styled(UNKNOWN, theme.label), |it| Span::styled(gauge.format(it), style(it)).bold());
-    let name = member.map(|member| format!("{}  ", fit_name(&member.droplet.name, (area.width / 2).into())).bold());
+        current.map_or(Span::styled(UNKNOWN, theme.label), |it| Span::styled(gauge.format(it), style(0, it)).bold());
     let each = (member.is_none() && !gauge.is_percent()).then(|| Span::styled(" each", theme.label));
-    let title: Line = name.into_iter().chain([gauge.title().into(), " ".into(), number]).chain(each).collect();
-    let period = Duration::from_secs((i64::from(area.width) * 2 * live.seconds_per_dot).min(KEPT_S).unsigned_abs());
-    let coverage = member.is_none().then(|| describe_coverage(context, live, gauge)).flatten();
-    let note = format!(" {}", coverage.unwrap_or_else(|| format_duration(period)));
-    let has_note = title.width() + note.len() + 3 <= area.width.into();
-    let note = Line::styled(if has_note { note } else { String::new() }, theme.label).right_aligned();
-    frame.render_widget(panel(theme, title).title(note), Rect { height: area.height.min(1), ..area });
-    let top = if gauge.is_percent() { 100.0 } else { super::charts::round_up(Plot::highest(&values).max(1.0)) };
-    graph.draw(frame.buffer_mut(), &values, top, style);
+    let heading = Heading {
+        name: gauge.title(),
+        value: [number].into_iter().chain(each).collect(),
+        note: Span::styled(note, theme.label),
+    };
+    let top = if gauge.is_percent() { 100.0 } else { round_up(highest(&values).max(1.0)) };
+    chart.draw(frame, heading, &Curve { values: &values, top, style }, &[]);
+    // Times of day would move every second, which costs bytes on a slow connection.
+    let seconds = i64::from(chart.graph.area.width) * 2 * live.seconds_per_dot;
+    chart.draw_time(
+        frame,
+        0,
+        &format!("-{}", format_duration(Duration::from_secs(seconds.unsigned_abs()))),
+        theme.label,
+    );
+    if !context.is_paused {
+        chart.draw_time(frame, chart.capacity(), "now", theme.label);
+    }
 }
 
 /// Says how many droplets a value of the cluster contains, unless these are all that serve.
-fn describe_coverage(context: &Context, live: &Live, gauge: Gauge) -> Option<String> {
+#[must_use]
+pub fn describe_coverage(context: &Context, gauge: Gauge) -> Option<String> {
+    let live = context.live?;
     let serving = context.cluster.observation.as_ref()?.serving().count();
     let read = live.timeline.serving(gauge, live.timeline.second).count();
     (read < serving && !live.timeline.is_past()).then(|| format!("{read} of {serving} droplets"))

@@ -2,34 +2,37 @@
 
 pub mod account;
 mod autoscaler;
+mod chart;
 mod charts;
 mod cursor;
 mod droplets;
 mod graph;
 pub mod live;
 mod period;
-mod plot;
 mod programs;
 mod progress;
 mod selection;
+mod story;
 pub mod value;
 
 pub use autoscaler::Autoscaler;
-pub use charts::Charts;
+pub use chart::{Chart, Heading};
+pub use charts::{Charts, Subject};
 pub use cursor::TimeCursor;
 pub use droplets::{ColumnSet, DropletTable, PanelGrid, droplet_metrics, droplet_records, public_address};
-pub use graph::Graph;
+pub use graph::Curve;
 pub use period::{Period, end_with};
 pub use programs::{draw_program_totals, draw_programs};
 pub use progress::RunningOperation;
 use ratatui::Frame;
-use ratatui::layout::{Constraint, Rect};
+use ratatui::layout::{Constraint, Margin, Rect};
 use ratatui::style::{Color, Modifier, Style, Stylize};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{
     Block, BorderType, Borders, Clear, Padding, Paragraph, Scrollbar, ScrollbarOrientation, ScrollbarState,
 };
 pub use selection::RowSelection;
+pub use story::draw_story;
 use unicode_width::UnicodeWidthStr;
 pub use value::Value;
 
@@ -39,11 +42,37 @@ use super::view::{Context, Target};
 /// Without this, titles would have the style of the border.
 const TITLE: Style = Style::new().fg(Color::Reset).remove_modifier(Modifier::DIM);
 
-/// Returns a panel of a page: a title with a line, and the content below.
+/// Returns a panel of a page.
 pub fn panel<'a>(theme: &Theme, title: impl Into<Line<'a>>) -> Block<'a> {
+    boxed_panel(theme, title).border_style(theme.border).padding(Padding::horizontal(1))
+}
+
+/// Returns a title with a line, where a border would cost too much room or be copied with the text.
+pub fn heading<'a>(theme: &Theme, title: impl Into<Line<'a>>) -> Block<'a> {
     let mut title = title.into();
     title.push_span(" ");
     Block::new().borders(Borders::TOP).border_style(theme.border).title_style(TITLE).title(title)
+}
+
+/// Returns a text for the right end of a border.
+pub fn note(text: Span<'_>) -> Line<'_> {
+    if text.content.is_empty() {
+        Line::default()
+    } else {
+        Line::from(vec![" ".into(), text, " ".into()]).right_aligned()
+    }
+}
+
+/// Returns the part of an area for text that has no border.
+#[must_use]
+pub fn indented(area: Rect) -> Rect {
+    area.inner(Margin::new(1, 0))
+}
+
+/// Returns the height of some lines.
+#[must_use]
+pub fn rows_of<T>(lines: &[T]) -> u16 {
+    u16::try_from(lines.len()).unwrap_or(u16::MAX)
 }
 
 /// Returns the frame of an overlay.

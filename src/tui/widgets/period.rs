@@ -6,11 +6,15 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::cluster::{Busy, Sample, Series, elapsed};
+use crate::cluster::{Busy, Sample, Series, elapsed, last};
 use crate::tui::view::Context;
 
 /// Samples are connected if they are at most this many intervals apart. A longer break is a gap.
 const MAX_DISTANCE: i64 = 2;
+
+/// This many samples on each side of a break tell the usual interval.
+const NEIGHBOURS: usize = 4;
+const USUAL_DISTANCE_MS: i64 = 120_000;
 
 /// How old the newest sample usually is at most.
 const MAX_DELAY: Duration = Duration::from_secs(300);
@@ -41,6 +45,13 @@ impl Period {
         // Steps, because a period that grows with each sample would move the whole chart.
         let fits = |first| STEPS.map(Duration::from_secs).into_iter().find(|step| *step >= elapsed(first, end));
         Self { end, range: first.and_then(fits).unwrap_or(selected).min(selected) }
+    }
+
+    /// Returns a shorter period in which the time since `start` takes about a third.
+    #[must_use]
+    pub fn closer_to(self, start: Timestamp) -> Self {
+        let step = STEPS.map(Duration::from_secs).into_iter().find(|step| *step >= elapsed(start, self.end) * 3);
+        Self { range: step.unwrap_or(self.range).min(self.range), ..self }
     }
 
     fn column_ms(self, columns: usize) -> i64 {
@@ -79,35 +90,58 @@ impl Period {
         ticks.filter_map(|second| Timestamp::from_second(second).ok()).collect()
     }
 
-    /// Returns the busiest value in each column, so that no peak is lost. A sample is valid until the next one, and missing
-    /// samples leave a gap.
+    /// Returns the busiest value in each column, so that no peak is lost. Straight lines join the samples, and missing samples leave a
+    /// gap.
     #[must_use]
     pub fn values(self, series: &Series, columns: usize, busy: Busy) -> Vec<Option<f64>> {
+        self.measured(series, columns, busy, |before, after, at| {
+            let share = (at - before.at.as_millisecond()) as f64 / distance_ms(&[before, after]) as f64;
+            before.value + (after.value - before.value) * share
+        })
+    }
+
+    /// Like [`Self::values`], but only with values that were measured: a sample is valid until the next one.
+    #[must_use]
+    pub fn peaks(self, series: &Series, columns: usize, busy: Busy) -> Vec<Option<f64>> {
+        self.measured(series, columns, busy, |before, _, _| before.value)
+    }
+
+    fn measured(
+        self,
+        series: &Series,
+        columns: usize,
+        busy: Busy,
+        between: fn(Sample, Sample, i64) -> f64,
+    ) -> Vec<Option<f64>> {
         let busiest = if busy == Busy::High { f64::max } else { f64::min };
-        let samples = series.samples();
-        let intervals = samples.windows(2).rev().take(8).map(|w| w[1].at.as_millisecond() - w[0].at.as_millisecond());
-        let distance = intervals.min().unwrap_or(120_000).saturating_mul(MAX_DISTANCE);
-        self.collect(series, columns, busiest, |before, after, at| {
-            // The newest samples may only be late.
-            let limit = if after.is_some() { distance } else { distance * 2 };
-            (at - before.at.as_millisecond() <= limit).then_some(before.value)
+        self.collect(series, columns, busiest, |past, future, at| {
+            let before = *past.last()?;
+            // Older samples are further apart than newer ones.
+            let usual = |near: &[Sample]| near.windows(2).map(distance_ms).min();
+            let usual = usual(last(past, NEIGHBOURS)).max(usual(&future[..future.len().min(NEIGHBOURS)]));
+            let limit = usual.unwrap_or(USUAL_DISTANCE_MS).saturating_mul(MAX_DISTANCE);
+            match future.first() {
+                Some(after) => (distance_ms(&[before, *after]) <= limit).then(|| between(before, *after, at)),
+                // The newest samples may only be late.
+                None => (at - before.at.as_millisecond() <= limit.saturating_mul(2)).then_some(before.value),
+            }
         })
     }
 
     /// Returns the highest value in each column of a series that has a sample for each change.
     #[must_use]
     pub fn counts(self, series: &Series, columns: usize) -> Vec<Option<f64>> {
-        self.collect(series, columns, f64::max, |before, _, _| Some(before.value))
+        self.collect(series, columns, f64::max, |past, _, _| Some(past.last()?.value))
     }
 
     /// Returns a value for each column. `pick` chooses between the samples in a column, and `fill` finds a value for a column
-    /// without any: from the last sample before it, the next one after it, and its start.
+    /// without any: from the samples before it, those after it, and its start.
     fn collect(
         self,
         series: &Series,
         columns: usize,
         pick: fn(f64, f64) -> f64,
-        fill: impl Fn(Sample, Option<Sample>, i64) -> Option<f64>,
+        fill: impl Fn(&[Sample], &[Sample], i64) -> Option<f64>,
     ) -> Vec<Option<f64>> {
         let samples = series.samples();
         let length = self.column_ms(columns);
@@ -122,10 +156,14 @@ impl Period {
                 value = Some(value.map_or(sample.value, |value| pick(value, sample.value)));
                 next += 1;
             }
-            value.or_else(|| fill(samples[next.checked_sub(1)?], samples.get(next).copied(), start))
+            value.or_else(|| fill(&samples[..next], &samples[next..], start))
         };
         (first..=end.div_euclid(length)).map(value).collect()
     }
+}
+
+fn distance_ms(pair: &[Sample]) -> i64 {
+    pair[1].at.as_millisecond() - pair[0].at.as_millisecond()
 }
 
 /// Replaces the last value of a chart by the current one, which is written next to it. Earlier values are peaks.
@@ -158,11 +196,11 @@ mod tests {
     fn columns_show_peaks_and_gaps() {
         let series = series(&[(6_000, 1.0), (6_030, 3.0), (6_060, 4.0), (6_300, 5.0), (6_330, 6.0)]);
         let values = period(6_599).values(&series, 10, Busy::High);
-        let expected = [Some(3.0), Some(4.0), Some(4.0), None, None, Some(6.0), Some(6.0), Some(6.0), None, None];
+        let expected = [Some(3.0), Some(4.0), None, None, None, Some(6.0), Some(6.0), Some(6.0), None, None];
         assert_eq!(values, expected);
         assert_eq!(period(6_599).values(&series, 10, Busy::Low)[0], Some(1.0));
         assert_eq!(
-            period(6_599).values(&series, 40, Busy::High)[..3],
+            period(6_599).peaks(&series, 40, Busy::High)[..3],
             [Some(1.0), Some(1.0), Some(3.0)],
             "no smoothing"
         );
@@ -174,6 +212,13 @@ mod tests {
         let series = series(&[(6_000, 1.0), (6_060, 2.0), (6_120, 3.0)]);
         assert_eq!(period(6_541).values(&series, 10, Busy::High), period(6_599).values(&series, 10, Busy::High));
         assert_ne!(period(6_599).values(&series, 10, Busy::High), period(6_600).values(&series, 10, Busy::High));
+    }
+
+    #[test]
+    fn lines_join_samples_even_if_the_older_ones_are_coarser() {
+        let series = series(&[(5_760, 0.0), (6_000, 0.0), (6_240, 4.0), (6_480, 0.0), (6_510, 1.0), (6_540, 2.0)]);
+        let expected = [0.0, 1.0, 2.0, 3.0, 4.0, 3.0, 2.0, 1.0, 1.0, 2.0].map(Some);
+        assert_eq!(period(6_599).values(&series, 10, Busy::High), expected);
     }
 
     #[test]

@@ -4,9 +4,11 @@ use std::cmp::Reverse;
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Rect};
+use ratatui::style::Stylize;
 use ratatui::text::Line;
 use ratatui::widgets::{Row, Table};
 
+use super::{indented, panel};
 use crate::cluster::Metric;
 use crate::column::Column;
 use crate::live::{LiveSample, ProgramTotal, ProgramUsage, format_bytes, sum_programs};
@@ -14,6 +16,8 @@ use crate::tui::view::Context;
 
 /// The kernel keeps 15 characters of a name.
 const NAME_WIDTH: u16 = 15;
+
+const MIN_HEIGHT_WITH_BORDER: u16 = 9;
 
 /// Draws the programs of all droplets, and where they differ.
 pub fn draw_program_totals(frame: &mut Frame, area: Rect, context: &Context) {
@@ -45,18 +49,15 @@ pub fn draw_program_totals(frame: &mut Frame, area: Rect, context: &Context) {
     let header = ["PROGRAM".into(), "DROPLETS".into(), right("CPU EACH"), right("MEMORY"), right("COUNT"), note];
     let widths = [NAME_WIDTH, 9, 8, 7, 5].map(Constraint::Length).into_iter().chain([Constraint::Fill(1)]);
     if all > 0 {
-        draw(
-            frame,
-            area,
-            context,
-            Row::new(header),
-            Table::new(totals.iter().take(area.height.into()).map(row), widths),
-        );
+        let table = Table::new(totals.iter().take(area.height.into()).map(row), widths);
+        let area = draw_border(frame, area, context);
+        draw(frame, area, context, Row::new(header), table);
     }
 }
 
 /// Draws the programs of one droplet.
 pub fn draw_programs(frame: &mut Frame, area: Rect, context: &Context, sample: &LiveSample) {
+    let area = draw_border(frame, area, context);
     let Some(scan) = &sample.scan else {
         return frame.render_widget(Line::styled("Cannot list the programs", context.theme().label), area);
     };
@@ -83,6 +84,16 @@ pub fn draw_programs(frame: &mut Frame, area: Rect, context: &Context, sample: &
         Some(width)
     });
     draw(frame, area, context, Row::new(header), Table::new(programs.iter().take(area.height.into()).map(row), widths));
+}
+
+/// Returns the area inside. A low table has no border.
+fn draw_border(frame: &mut Frame, area: Rect, context: &Context) -> Rect {
+    if area.height < MIN_HEIGHT_WITH_BORDER {
+        return indented(area);
+    }
+    let block = panel(context.theme(), "Programs".bold());
+    frame.render_widget(&block, area);
+    block.inner(area)
 }
 
 fn draw(frame: &mut Frame, area: Rect, context: &Context, header: Row, table: Table) {

@@ -2,7 +2,12 @@
 
 use std::ops::Range;
 
+use ratatui::Frame;
+use ratatui::layout::Rect;
+
+use super::scrollbar;
 use crate::keymap::KeyAction;
+use crate::tui::view::{Context, Target};
 
 /// The selected row of a list.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -69,6 +74,13 @@ impl RowSelection {
         let rows = self.offset..(self.offset + visible).min(ids.len());
         self.visible_ids = ids.get(rows.clone()).unwrap_or_default().to_vec();
         rows
+    }
+
+    /// Returns the visible rows of a list with their indices. Makes them clickable, and draws the scrollbar.
+    pub fn place(&mut self, frame: &mut Frame, area: Rect, context: &Context, ids: &[u64]) -> Vec<(Rect, usize)> {
+        let visible = self.visible_rows(ids, area.height.into());
+        scrollbar(frame, context.theme(), area, visible.start, visible.len(), ids.len());
+        area.rows().zip(visible).inspect(|(row, index)| context.target(*row, Target::Row(ids[*index]))).collect()
     }
 
     /// Returns the ids of the rows that were last drawn.

@@ -5,7 +5,7 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::Span;
 
 use super::live::gauge_style;
-use crate::cluster::{Member, Metric, Reading, Series, elapsed};
+use crate::cluster::{Member, Metric, Reading, Sample, Series, elapsed};
 use crate::live::{Gauge, Silence};
 use crate::tui::format::UNKNOWN;
 use crate::tui::status::stale_for;
@@ -69,15 +69,22 @@ impl Value {
         self.number.map_or_else(|| UNKNOWN.to_owned(), |value| format!("{prefix}{}", self.metric.format(value)))
     }
 
+    /// Returns another number of the same age, unless the value is unknown.
+    #[must_use]
+    pub fn replace(self, number: Option<f64>) -> Self {
+        Self { number: self.number.and(number), ..self }
+    }
+
     /// Returns it as it is drawn.
     #[must_use]
     pub fn span(&self, context: &Context) -> Span<'static> {
+        self.span_in(context, self.style(context))
+    }
+
+    #[must_use]
+    pub fn span_in(&self, context: &Context, style: Style) -> Span<'static> {
         let text = self.text();
-        if self.is_current {
-            Span::styled(text, self.style(context)).bold()
-        } else {
-            Span::styled(text, context.theme().label)
-        }
+        if self.is_current { Span::styled(text, style).bold() } else { Span::styled(text, context.theme().label) }
     }
 
     fn style(&self, context: &Context) -> Style {
@@ -101,6 +108,20 @@ pub fn series<'a>(cluster: &'a ClusterState, metric: Metric, member: Option<&Mem
         Some(member) => cluster.history.droplets.get(&member.droplet.id)?.get(&metric),
         None => cluster.history.cluster.get(&metric),
     }
+}
+
+/// Returns the number of droplets that served at a time.
+#[must_use]
+pub fn serving_at(cluster: &ClusterState, at: Timestamp) -> Option<f64> {
+    let counts = cluster.history.serving.samples();
+    Some(counts[..counts.partition_point(|count| count.at <= at)].last()?.value)
+}
+
+/// Returns the history of a metric that is kept per droplet, for all droplets together.
+#[must_use]
+pub fn total(cluster: &ClusterState, metric: Metric) -> Series {
+    let total = |sample: &Sample| Some(Sample { value: sample.value * serving_at(cluster, sample.at)?, ..*sample });
+    Series::new(series(cluster, metric, None).into_iter().flat_map(Series::samples).filter_map(total))
 }
 
 /// Returns the mean of the current values of some droplets.

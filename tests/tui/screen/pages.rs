@@ -66,8 +66,13 @@ fn the_release_page_compares_both_versions() {
         let state = ReleaseState::Trial;
         observation.release = Some(Release { number: 1, state, in_use, other: new.clone(), has_extra: false });
     });
-    for text in ["Trying web-v2", "Clones        3                       1", "● trial  ○ 1 droplet  ○ 1 droplet"]
-    {
+    for text in [
+        "Trying web-v2",
+        "Clones        3                 1",
+        "● trial  ○ 1 droplet  ○ 1 droplet",
+        "╭ Server errors",
+        "╭ Response p95",
+    ] {
         screen.expect(text);
     }
     screen.keys("t");
@@ -210,7 +215,7 @@ fn the_odd_droplets_are_at_the_top_of_the_list() {
     });
     screen.keys("f");
     let names = |screen: &Screen| -> Vec<String> {
-        screen.text().lines().skip(2).take(3).map(|line| line[1..9].trim().to_owned()).collect()
+        screen.text().lines().skip(3).take(3).map(|line| line.split_whitespace().nth(1).unwrap().to_owned()).collect()
     };
     assert_eq!(names(&screen), ["web090", "web070", "web-base"]);
     screen.expect("CPU 97%, others 44%");
@@ -223,6 +228,7 @@ fn the_odd_droplets_are_at_the_top_of_the_list() {
 #[test]
 fn a_problem_stands_once_on_the_dashboard() {
     let mut screen = Screen::new(Fixture::new(3).findings());
+    screen.resize(200, 40);
     let count = |screen: &Screen| screen.text().matches("web001 has sent no metrics").count();
     assert_eq!(count(&screen), 1);
     screen.update(|state| state.clusters[0].findings = Arc::default());
@@ -240,4 +246,24 @@ fn the_selected_event_and_the_cursor_of_the_charts_move_together() {
     }
     screen.press(KeyCode::Enter);
     screen.expect("web001 has sent no metrics for 6m");
+}
+
+#[test]
+fn the_overview_tells_the_story_and_keeps_the_charts_that_decide() {
+    for size in [(80, 24), (120, 36), (200, 60)] {
+        let screen = Screen::with(Fixture::new(4).build(), fixtures::options(), size);
+        let text = screen.text();
+        let places = ["╭ Requests ", "╭ Droplets 4", "╭ CPU ", "╭ Load per vCPU"].map(|title| text.find(title));
+        assert!(places[0].is_some() && places.is_sorted(), "{text}");
+    }
+}
+
+#[test]
+fn the_traffic_is_that_of_all_droplets() {
+    let mut screen = Screen::new(Fixture::new(4));
+    screen.update(|state| {
+        let samples = Series::new([Sample { at: fixtures::now(), value: 25.0 }]);
+        Arc::make_mut(&mut state.clusters[0].history).cluster.insert(Metric::Requests, samples);
+    });
+    screen.expect("Requests 100/s");
 }

@@ -16,7 +16,10 @@ use crate::tui::format::{fit, monthly};
 use crate::tui::status::connection_problem;
 use crate::tui::view::Context;
 use crate::tui::widgets::account::{configured_cluster, init_line, notes, savings_line};
-use crate::tui::widgets::{Graph, panel, wrap};
+use crate::tui::widgets::{self, Chart, Curve, Heading, draw_story, indented, rows_of, wrap};
+
+const MIN_HEIGHT_WITH_FOOT: u16 = 18;
+const MAX_CHART: u16 = 20;
 
 /// Returns what the account has and costs, what is wrong, and what is missing.
 pub fn summary(context: &Context, area: Rect) -> Vec<Line<'static>> {
@@ -87,37 +90,64 @@ fn describe_empty(group: &Group) -> Option<String> {
     })
 }
 
-/// Draws what autoscaling would have saved in the selected group, and how to get it.
-pub fn draw_foot(frame: &mut Frame, area: Rect, context: &Context, group: &Group, droplet: Option<DropletId>) {
-    if configured_cluster(context, group).is_some() {
-        return;
+/// What is shown of the selected group below the list.
+pub struct Foot<'a> {
+    group: &'a Group,
+    /// What autoscaling would have saved, and how to get it.
+    lines: Vec<Line<'static>>,
+}
+
+impl<'a> Foot<'a> {
+    #[must_use]
+    pub fn new(context: &Context, group: &'a Group, droplet: Option<DropletId>, page: Rect) -> Self {
+        let has_text = configured_cluster(context, group).is_none() && page.height >= MIN_HEIGHT_WITH_FOOT;
+        let lines =
+            savings_line(context, group).into_iter().chain([init_line(context, group, droplet)]).filter(|_| has_text);
+        Self { group, lines: lines.flat_map(|line| wrap(&line, indented(page).width)).collect() }
     }
-    let block = panel(context.theme(), fit(&group.name, 30));
-    let lines = savings_line(context, group).into_iter().chain([init_line(context, group, droplet)]);
-    let lines: Vec<Line> = lines.flat_map(|line| wrap(&line, area.width)).collect();
-    let text = Constraint::Length(u16::try_from(lines.len()).unwrap_or(0));
-    let [text, chart] = Layout::vertical([text, Constraint::Fill(1)]).areas(block.inner(area));
-    frame.render_widget(block, area);
-    frame.render_widget(Paragraph::new(lines), text);
-    let savings = context.state.account.as_ref().and_then(|account| account.savings.get(&group.id));
-    if let Some(Ok(savings)) = savings.map(AsRef::as_ref).filter(|_| chart.height >= 4) {
-        draw_needed(frame, chart, context, savings, group.members.len());
+
+    #[must_use]
+    pub fn least_height(&self) -> u16 {
+        rows_of(&self.lines) + u16::from(!self.lines.is_empty())
+    }
+
+    pub fn draw(self, frame: &mut Frame, area: Rect, context: &Context) {
+        if let Some(index) = configured_cluster(context, self.group) {
+            return draw_story(frame, area, &Context { cluster: &context.state.clusters[index], ..*context });
+        }
+        let [text, chart] =
+            Layout::vertical([Constraint::Length(self.least_height()), Constraint::Fill(1)]).areas(area);
+        let block = widgets::heading(context.theme(), fit(&self.group.name, 30).bold());
+        frame.render_widget(Paragraph::new(self.lines).block(block), indented(text));
+        let savings = context.state.account.as_ref().and_then(|account| account.savings.get(&self.group.id));
+        if let Some(Ok(savings)) = savings.map(AsRef::as_ref).filter(|_| chart.height >= 5) {
+            draw_needed(
+                frame,
+                Rect { height: chart.height.min(MAX_CHART), ..chart },
+                context,
+                savings,
+                self.group.members.len(),
+            );
+        }
     }
 }
 
-/// Draws how many droplets autoscaling would have run, on the scale of those that run now.
+/// Draws how many droplets autoscaling would have run, below a line for those that run now.
 fn draw_needed(frame: &mut Frame, area: Rect, context: &Context, savings: &Savings, current: usize) {
-    let (theme, serving) = (context.theme(), &savings.outcome.serving);
-    let [chart, caption] = Layout::vertical([Constraint::Fill(1), Constraint::Length(1)]).areas(area);
-    let graph = Graph::new(chart, context.options);
-    let columns = usize::from(graph.capacity());
-    let peak = |column: usize| {
-        serving[column * serving.len() / columns..(column + 1) * serving.len() / columns].iter().flatten().max()
-    };
-    let values: Vec<Option<f64>> = (0..columns).map(|column| peak(column).map(|count| *count as f64)).collect();
-    let top = serving.iter().flatten().copied().fold(current, usize::max);
-    graph.draw(frame.buffer_mut(), &values, top as f64, |_| theme.capacity);
-    let text =
-        format!("Droplets that autoscaling would have run in the last {} (full height: {top})", savings.period());
-    frame.render_widget(Line::styled(text, theme.label).right_aligned(), caption);
+    let (theme, serving, chart) = (context.theme(), &savings.outcome.serving, Chart::new(area, context));
+    let start = |column: usize| column * serving.len() / chart.capacity();
+    let peak = |column| serving.get(start(column)..start(column + 1).max(start(column) + 1))?.iter().flatten().max();
+    let values: Vec<Option<f64>> =
+        (0..chart.capacity()).map(|column| peak(column).map(|count| *count as f64)).collect();
+    let top = serving.iter().flatten().copied().fold(current, usize::max) + 1;
+    let value = Span::styled(format!("instead of {current}"), theme.label).into();
+    let heading = Heading { name: "Droplets with autoscaling", value, note: Span::default() };
+    chart.draw(
+        frame,
+        heading,
+        &Curve { values: &values, top: top as f64, style: &|_, _| theme.capacity },
+        &[current as f64],
+    );
+    chart.draw_time(frame, 0, &format!("-{}", savings.period()), theme.label);
+    chart.draw_time(frame, chart.capacity(), "now", theme.label);
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
+use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
@@ -29,7 +30,7 @@ pub fn draw(frame: &mut Frame, area: Rect, context: &Context, buffer: &LogBuffer
     if !has_all_droplets {
         return draw_chart(frame, area, context, buffer);
     }
-    let [chart, droplets] = Layout::horizontal([Constraint::Fill(3), Constraint::Fill(2)]).spacing(3).areas(area);
+    let [chart, droplets] = Layout::horizontal([Constraint::Fill(3), Constraint::Fill(2)]).areas(area);
     draw_chart(frame, chart, context, buffer);
     draw_droplets(frame, droplets, context, buffer);
 }
@@ -57,7 +58,7 @@ fn draw_chart(frame: &mut Frame, area: Rect, context: &Context, buffer: &LogBuff
 fn draw_droplets(frame: &mut Frame, area: Rect, context: &Context, buffer: &LogBuffer) {
     let (theme, counts) = (context.theme(), buffer.count_errors());
     let highest = counts.first().map_or(0, |(_, count)| *count).max(1);
-    let width = usize::from(area.width).saturating_sub(NAME_WIDTH + COUNT_WIDTH + 2);
+    let width = usize::from(area.width).saturating_sub(NAME_WIDTH + COUNT_WIDTH + 6);
     let lines = counts.iter().take(area.height.into()).map(|(origin, count)| {
         let filled = (count * width).div_ceil(highest);
         Line::from(vec![
@@ -66,5 +67,6 @@ fn draw_droplets(frame: &mut Frame, area: Rect, context: &Context, buffer: &LogB
             Span::styled("━".repeat(filled), theme.error),
         ])
     });
-    frame.render_widget(Paragraph::new(lines.collect::<Vec<_>>()).block(panel(theme, "Errors by droplet")), area);
+    frame
+        .render_widget(Paragraph::new(lines.collect::<Vec<_>>()).block(panel(theme, "Errors by droplet".bold())), area);
 }

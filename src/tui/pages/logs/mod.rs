@@ -12,6 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 use notices::Notices;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
+use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 use rows::LogColumns;
@@ -25,7 +26,7 @@ use crate::tui::format::date;
 use crate::tui::log_feed::LogRequest;
 use crate::tui::overlays::{Filter, LineDetails, List, ListEntry};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
-use crate::tui::widgets::{RowSelection, panel, wrap};
+use crate::tui::widgets::{RowSelection, heading, indented, wrap};
 
 /// How far the page goes back. The API reports a problem minutes after its cause.
 const PAST: Duration = Duration::from_secs(600);
@@ -288,9 +289,9 @@ impl View for LogsPage {
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         self.apply_filter(context);
-        let notices = self.notice_lines(context, area);
+        let notices = self.notice_lines(context, indented(area));
         let has_charts = area.height >= MIN_HEIGHT_WITH_CHARTS && self.buffer.all().len() > 0;
-        let [charts, heading, notice_area, lines] = Layout::vertical([
+        let [charts, title, notice_area, lines] = Layout::vertical([
             Constraint::Length(if has_charts { CHART_ROWS } else { 0 }),
             Constraint::Length(1),
             Constraint::Length(u16::try_from(notices.len()).unwrap_or(0)),
@@ -301,8 +302,8 @@ impl View for LogsPage {
             errors::draw(frame, charts, context, &self.buffer, self.scope.droplet.is_none());
         }
         let status = self.status(context).into_right_aligned_line();
-        frame.render_widget(panel(context.theme(), self.title(context)).title(status), heading);
-        frame.render_widget(Paragraph::new(notices), notice_area);
-        self.draw_lines(frame, lines, context);
+        frame.render_widget(heading(context.theme(), self.title(context).bold()).title(status), indented(title));
+        frame.render_widget(Paragraph::new(notices), indented(notice_area));
+        self.draw_lines(frame, indented(lines), context);
     }
 }

@@ -53,8 +53,12 @@ impl DropletTable<'_> {
             columns.pop();
         }
         let left = (width + SPACING).saturating_sub(total(&columns));
-        // A disk changes too slowly for a chart.
-        let has_chart = |column: &&Column| matches!(column, Column::Metric(metric) if *metric != Metric::Disk);
+        // These change too slowly for a chart.
+        let has_chart = |column: &&Column| match column {
+            Column::Metric(Metric::Disk) => false,
+            Column::Metric(Metric::Memory) => self.context.settings.columns.is_some(),
+            column => matches!(column, Column::Metric(_)),
+        };
         let most = (left / MIN_CHART_WIDTH).min(if is_account { 1 } else { u16::MAX });
         let charts: Vec<&Column> = columns.iter().filter(has_chart).take(most.into()).collect();
         let share = left / u16::try_from(charts.len()).unwrap_or(1).max(1);

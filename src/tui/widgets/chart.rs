@@ -1,0 +1,154 @@
+//! The panel of a chart, for samples of the API and live ones: its title, its scale, its limits, and the times in its lower border.
+
+use ratatui::Frame;
+use ratatui::layout::{Margin, Rect};
+use ratatui::style::{Color, Style, Stylize};
+use ratatui::text::{Line, Span};
+
+use super::graph::{Curve, Graph};
+use super::{note, panel};
+use crate::tui::Theme;
+use crate::tui::format::fit;
+use crate::tui::view::Context;
+
+/// The columns of the scale, with a space after it.
+const SCALE_WIDTH: u16 = 5;
+
+/// A dotted line across the chart.
+const GUIDE: &str = "╌";
+
+/// The columns of the border that a title leaves.
+const AROUND_TITLE: usize = 4;
+
+/// The upper border of a chart.
+pub struct Heading<'a> {
+    pub name: &'a str,
+    pub value: Line<'a>,
+    /// More about it, if there is room.
+    pub note: Span<'a>,
+}
+
+pub struct Chart<'a> {
+    theme: &'a Theme,
+    area: Rect,
+    pub graph: Graph,
+}
+
+impl<'a> Chart<'a> {
+    #[must_use]
+    pub fn new(area: Rect, context: &Context<'a>) -> Self {
+        let inner = area.inner(Margin::new(1, 1));
+        let scale = SCALE_WIDTH.min(inner.width);
+        let values = Rect { x: inner.x + scale, width: inner.width.saturating_sub(scale + 1), ..inner };
+        Self { theme: context.theme(), area, graph: Graph::new(values, context.options) }
+    }
+
+    /// Returns the number of values that fit.
+    #[must_use]
+    pub fn capacity(&self) -> usize {
+        self.graph.capacity().into()
+    }
+
+    /// Draws the panel, with a dotted line at each of the `guides`.
+    pub fn draw(&self, frame: &mut Frame, heading: Heading, curve: &Curve, guides: &[f64]) {
+        let room = usize::from(self.area.width).saturating_sub(AROUND_TITLE + heading.value.width() + 1);
+        let title: Line = [fit(heading.name, room).bold(), " ".into()].into_iter().chain(heading.value.spans).collect();
+        let has_note = heading.name.len() + heading.note.width() + 3 <= room;
+        let note = note(if has_note { heading.note } else { Span::default() });
+        frame.render_widget(panel(self.theme, title).title(note), self.area);
+        if self.graph.area.is_empty() {
+            return;
+        }
+        if curve.values.iter().all(Option::is_none) {
+            let inner = self.area.inner(Margin::new(1, 1));
+            return frame.render_widget(Line::styled("no data", self.theme.label).centered(), inner);
+        }
+        self.draw_scale(frame, curve.top, curve.top);
+        for guide in guides.iter().filter(|guide| **guide < curve.top) {
+            let row = Rect { y: self.draw_scale(frame, *guide, curve.top), height: 1, ..self.graph.area };
+            frame.render_widget(Span::styled(GUIDE.repeat(row.width.into()), self.theme.border), row);
+        }
+        self.graph.draw(frame.buffer_mut(), curve);
+    }
+
+    /// Writes a value beside its row, and returns that row.
+    fn draw_scale(&self, frame: &mut Frame, value: f64, top: f64) -> u16 {
+        let place = Rect { x: self.area.x + 1, y: self.graph.y_of(value / top), width: SCALE_WIDTH, height: 1 };
+        frame.render_widget(Span::styled(format!("{:>4}", scale_label(value)), self.theme.label), place);
+        place.y
+    }
+
+    /// Writes a time below the value with this index, unless another one is in the way.
+    pub fn draw_time(&self, frame: &mut Frame, index: usize, text: &str, style: Style) {
+        let (text, values) = (Span::styled(format!(" {text} "), style), self.graph.area);
+        let width = u16::try_from(text.width()).unwrap_or(u16::MAX);
+        let Some(last) = values.right().checked_sub(width).filter(|last| *last >= values.x && !values.is_empty())
+        else {
+            return;
+        };
+        let (x, y) = (self.graph.x_of(index).saturating_sub(width / 2).clamp(values.x - 1, last), values.bottom());
+        let buffer = frame.buffer_mut();
+        if (x - 1..=x + width).all(|x| buffer.cell((x, y)).is_some_and(|cell| cell.symbol() == "─")) {
+            buffer.set_style(Rect { x, y, width, height: 1 }, Style::reset());
+            buffer.set_span(x, y, &text, width);
+        }
+    }
+
+    /// Draws a vertical line through the value with this index.
+    pub fn draw_cursor(&self, frame: &mut Frame, index: usize) {
+        let column = Rect { x: self.graph.x_of(index), width: 1, ..self.graph.area }.intersection(self.graph.area);
+        for position in column.positions() {
+            let cell = &mut frame.buffer_mut()[position];
+            if matches!(cell.symbol(), " " | GUIDE) {
+                cell.set_symbol("│");
+            }
+            cell.set_style(Style::reset().fg(Color::Reset));
+        }
+    }
+
+    /// Marks the values between two indices in the top row.
+    pub fn draw_span(&self, frame: &mut Frame, [first, last]: [usize; 2], name: &str) {
+        let (x, area) = (self.graph.x_of(first), self.graph.area);
+        let width = usize::from(self.graph.x_of(last).saturating_sub(x)).saturating_sub(1);
+        let name = if name.len() + 2 <= width { format!(" {name} ") } else { String::new() };
+        let place = Rect { x, height: 1, ..area }.intersection(area);
+        frame.render_widget(Span::styled(format!("├{name:─^width$}┤"), self.theme.capacity), place);
+    }
+}
+
+/// Formats a number in at most four characters.
+fn scale_label(value: f64) -> String {
+    let rounded = match value {
+        ..10.0 => format!("{value:.2}"),
+        10.0..9_999.5 => return format!("{value:.0}"),
+        9_999.5..999_500.0 => return format!("{:.0}k", value / 1e3),
+        _ => return format!("{:.0}M", value / 1e6),
+    };
+    rounded.trim_end_matches('0').trim_end_matches('.').to_owned()
+}
+
+/// Rounds up to a number that is easy to read.
+#[must_use]
+pub fn round_up(value: f64) -> f64 {
+    const STEPS: [f64; 9] = [1.0, 1.5, 2.0, 2.5, 3.0, 4.0, 5.0, 6.0, 8.0];
+    let scale = 10_f64.powf(value.max(f64::MIN_POSITIVE).log10().floor());
+    let step = STEPS.into_iter().find(|step| step * scale >= value * 0.9999);
+    step.unwrap_or(10.0) * scale
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scales_end_at_round_numbers() {
+        let numbers = [0.72, 1.0, 7.0, 81.0, 338.0, 10_500.0].map(|value| round_up(value).to_string());
+        assert_eq!(numbers, ["0.8", "1", "8", "100", "400", "15000"]);
+    }
+
+    #[test]
+    fn the_scale_is_short() {
+        let labels = [0.0, 0.7, 1.25, 6.0, 60.0, 1_250.0, 12_345.0, 2e6].map(scale_label);
+        assert_eq!(labels, ["0", "0.7", "1.25", "6", "60", "1250", "12k", "2M"]);
+    }
+}
