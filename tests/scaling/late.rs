@@ -167,6 +167,24 @@ async fn a_clone_is_put_back_if_it_has_left_in_spite_of_an_error() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_clone_is_detached_before_its_deletion_if_it_has_joined_in_spite_of_an_error() {
+    let bench = late(1, "lag = '60s', late_reads = 'load_balancers'", "").await;
+    bench.world.with(|world| {
+        world.inject(|call| match call.method {
+            "POST" if call.path.starts_with("/v2/load_balancers/") => {
+                ApiFault::ErrorAfter(ApiError::unprocessable("no"))
+            }
+            _ => ApiFault::None,
+        });
+    });
+    assert!(matches!(bench.run(Change::Up(1)).await.outcome, Some(Outcome::Failed(_))));
+    let log = bench.world.with(|world| world.log().to_vec());
+    let deletion = |path| log.iter().position(|call| call.method == "DELETE" && call.path.starts_with(path));
+    let [detached, deleted] = ["/v2/load_balancers/", "/v2/droplets/"].map(deletion);
+    assert!(detached.is_some() && detached < deleted, "{detached:?}, {deleted:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_release_that_another_machine_has_just_started_does_not_seem_to_have_ended() {
     for delay in (0..8).map(Duration::from_secs) {
         let bench = late(1, "lag = '60s', late_share = 0.5, late_reads = 'lists'", "").await;

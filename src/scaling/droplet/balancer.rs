@@ -42,9 +42,28 @@ pub async fn join(
     let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
     run_check(work, droplet, IfUnrunnable::Fail).await?;
     work.enter(Phase::Attach);
-    attach(work, balancer, droplet).await?;
+    let attached = attach(work, balancer, droplet).await;
+    if matches!(attached, Err(Stop::Failed { class: FailureClass::Attach, .. }))
+        && balancer.membership == Membership::ById
+    {
+        ensure_detached(work, &balancer.id, droplet.id).await?;
+    }
+    attached?;
     work.enter(Phase::Health);
     wait_for_health(work, balancer, droplet, observation, HealthResults::Any).await
+}
+
+/// Detaches a clone that is not listed, but may have joined: a request can succeed in spite of an error, and show late. If this fails
+/// too, waits until the next read is sure to tell.
+async fn ensure_detached(
+    work: &DropletWork<'_, impl Cloud>,
+    balancer: &LoadBalancerId,
+    id: DropletId,
+) -> Result<(), Stop> {
+    work.check_lock().await?;
+    let Err(error) = work.run.cloud.detach(balancer, &[id]).await else { return Ok(()) };
+    work.note(format!("{error}; checking whether it has joined"));
+    work.wait(work.run.spec.timing.longest_lag()).await
 }
 
 pub async fn resume(
