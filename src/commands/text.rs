@@ -180,7 +180,7 @@ pub fn status(
     text.push('\n');
     text += &members(observation, &decision.rules, style).render(style);
     text.push('\n');
-    text += &self::decision(decision, style);
+    text += &self::decision(decision, observation, style);
     let situation = evaluation.situation(spec);
     if let Some(remark) = outlook(decision, situation).remark(situation) {
         let _ = writeln!(text, "{}", safe(&command_flags.complete(&remark), style));
@@ -228,14 +228,13 @@ pub fn level(level: Level) -> (&'static str, Ink) {
 }
 
 /// Returns a decision in one line.
-#[must_use]
-pub fn decision(decision: &Decision, style: Style) -> String {
+fn decision(decision: &Decision, observation: &Observation, style: Style) -> String {
     let ink = match decision.action {
         ScalingAction::Up => Ink::Warning,
         ScalingAction::Down => Ink::Good,
         ScalingAction::NoChange => Ink::Strong,
     };
-    format!("{}\n", style.paint(ink, &safe(&decision.to_string(), style)))
+    format!("{}\n", style.paint(ink, &safe(&decision.describe(observation), style)))
 }
 
 fn rules(decision: &Decision, style: Style) -> String {

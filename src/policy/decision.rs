@@ -1,17 +1,14 @@
 //! The result of a decision, with every reason. The screen, `status`, `auto` and the journal all show this value.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::refusal::{in_seconds, titles};
+use super::refusal::in_seconds;
 use super::{Forecast, Refusal, Surge};
-use crate::cluster::{
-    Busy, DropletId, Metric, Problem, RecordedReason, Scope, Unit, elapsed, format_duration, format_time_left, plural,
-    short_list,
-};
+use crate::cluster::{Busy, DropletId, Metric, Problem, RecordedReason, Scope};
 
 /// What to do with the number of droplets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -177,38 +174,6 @@ impl Need {
         let recent = known.later.unwrap_or_else(|| known.droplets.max(current));
         Self { forecast, droplets: known.droplets, recent, recent_at: self.at, peak: None, ..self }
     }
-
-    /// Says what is needed: `CPU 84%, target 60%, needs 12 droplets`.
-    fn explain(&self, decision: &Decision) -> String {
-        let Self { metric, target, droplets, recent, .. } = *self;
-        if let Some(forecast) = self.forecast {
-            let is_removal = decision.wanted == ScalingAction::Down;
-            return if is_removal { forecast.explain_removal() } else { forecast.to_string() };
-        }
-        let rounded = metric.format(self.value);
-        let is_just_over = self.value > target && rounded == metric.format(target);
-        let serving = format!("{:.0}", self.serving);
-        let (was, with) = if serving == decision.serving.to_string() {
-            ("", String::new())
-        } else {
-            // The cluster was scaled after the newest sample.
-            ("was ", format!(" with {serving} droplet{}", if serving == "1" { "" } else { "s" }))
-        };
-        let just_over = if is_just_over { "just over " } else { "" };
-        let most = if metric.unit() == Unit::Percent { 100.0 } else { f64::INFINITY };
-        let peak = self.peak.map(|peak| metric.format(peak.min(most))).filter(|peak| *peak != rounded);
-        let peak = peak.map_or_else(String::new, |peak| format!(" with peaks of {peak}"));
-        let target = metric.format(target);
-        let mut text = format!("{} {was}{just_over}{rounded}{peak}{with}, target {target}", metric.title());
-        if droplets > 0 {
-            let _ = write!(text, ", needs {}", plural(droplets, "droplet"));
-        }
-        if recent > droplets && decision.wanted != ScalingAction::Up {
-            let ago = format_duration(elapsed(self.recent_at, decision.at));
-            let _ = write!(text, ", but {recent} were needed {ago} ago");
-        }
-        text
-    }
 }
 
 /// Why the cluster should or should not be scaled.
@@ -355,69 +320,5 @@ impl Decision {
             Reason::Unhealthy { .. } => RecordedReason::word("unhealthy"),
             _ => RecordedReason::word("other"),
         }
-    }
-
-    /// Explains why `wanted` is what it is, with the values behind it.
-    #[must_use]
-    pub fn why(&self) -> String {
-        self.why_with(Metric::format)
-    }
-
-    /// Like [`Self::why`], with another format for values.
-    #[must_use]
-    pub fn why_with(&self, format: impl Fn(Metric, f64) -> String) -> String {
-        let explain = |metrics: &[Metric], explain: &dyn Fn(&Rule) -> String| {
-            let rules = self.rules.iter().filter(|rule| metrics.contains(&rule.metric));
-            rules.map(explain).collect::<Vec<_>>().join(", ")
-        };
-        let text = match &self.reason {
-            Reason::Busy { metrics } => explain(metrics, &|rule| rule.explain_busy(&format)),
-            Reason::Calm => "all metrics are beyond their scale-down thresholds".to_owned(),
-            Reason::Between => "all metrics are between their thresholds".to_owned(),
-            Reason::NotAllCalm { others, .. } => explain(others, &|rule| rule.explain_not_calm(&format)),
-            Reason::Target { need } => need.explain(self),
-            Reason::Forecast { forecast } => forecast.to_string(),
-            Reason::Surge { surge } => surge.to_string(),
-            Reason::BelowMinimum { min } => format!("fewer droplets are serving than the minimum of {min}"),
-            Reason::AboveMaximum { max } => format!("there are more droplets than the maximum of {max}"),
-            Reason::Unhealthy { name, failing_for, .. } => {
-                format!("{name} has failed its health check for {}", format_duration(*failing_for))
-            }
-            Reason::Unknown { metrics, droplets } if droplets.is_empty() => format!("no data for {}", titles(metrics)),
-            Reason::Unknown { metrics, droplets } => {
-                format!("no data for {} from {}", titles(metrics), short_list(droplets, String::clone))
-            }
-            Reason::WaitingForSamples { metrics, until } => {
-                let left = format_time_left(elapsed(self.at, *until));
-                format!("waiting up to {left} for new samples of {}", titles(metrics))
-            }
-            Reason::NoThresholds => "no thresholds are set".to_owned(),
-            Reason::NoneServing => "no droplet is serving".to_owned(),
-            Reason::NoLoadBalancer { problem } => problem.to_string(),
-        };
-        // Only the droplets in a sample should have data.
-        let sampled = self.rules.iter().find(|rule| rule.serving < self.serving);
-        let Some((rule, value)) = sampled.and_then(|rule| Some((rule, rule.value?))) else { return text };
-        let mean = rule.metric.format_mean(value, rule.margin);
-        format!("{text} ({} of {} sampled: {mean})", rule.serving, self.serving)
-    }
-}
-
-impl fmt::Display for Decision {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.action == self.wanted {
-            // Limits, the largest step or an earlier need may allow less than the metric asks for.
-            let count = match self.reason {
-                Reason::Target { need } if ![need.droplets, self.current].contains(&self.desired) => {
-                    format!(" to {}", self.desired)
-                }
-                Reason::Surge { surge } if surge.droplets != self.desired => format!(" to {}", self.desired),
-                _ => String::new(),
-            };
-            return write!(f, "{}{count}: {}", self.action, self.why());
-        }
-        // What prevents the action comes first, because narrow screens cut off the end.
-        let refusals: Vec<String> = self.blocked_by.iter().map(ToString::to_string).collect();
-        write!(f, "{}: {} (would {}: {})", self.action, refusals.join("; "), self.wanted, self.why())
     }
 }

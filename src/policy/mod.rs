@@ -4,6 +4,7 @@
 mod decide;
 mod decision;
 mod evaluate;
+mod explain;
 mod forecast;
 mod limits;
 mod refusal;

@@ -99,7 +99,11 @@ pub fn droplets_at_target(policy: &Policy, metric: Metric, value: f64, serving: 
 
 /// The load of a saturated cluster cannot be measured, so it is estimated as a multiple of the measured one.
 fn hidden_load(metric: Metric, value: f64) -> f64 {
-    if metric == Metric::Cpu && value >= SATURATED_CPU { HIDDEN_LOAD } else { 1.0 }
+    if is_saturated(metric, value) { HIDDEN_LOAD } else { 1.0 }
+}
+
+pub(super) fn is_saturated(metric: Metric, value: f64) -> bool {
+    metric == Metric::Cpu && value >= SATURATED_CPU
 }
 
 /// The load of the whole cluster during one step.

@@ -78,12 +78,14 @@ pub struct Order {
     pub intent: Intent,
     /// The decision of autoscaling that led to it, unless a person requested it.
     pub decision: Option<Arc<Decision>>,
+    /// The reason of that decision, with the droplets that are its cause.
+    pub(crate) why: Option<String>,
 }
 
 impl Order {
     /// An operation that a person has confirmed. The cooldown and a pause were only warnings.
     pub fn requested(intent: impl Into<Intent>) -> Self {
-        Self { intent: intent.into(), decision: None }
+        Self { intent: intent.into(), decision: None, why: None }
     }
 
     pub(crate) fn is_requested(&self) -> bool {
@@ -101,7 +103,7 @@ impl Order {
             (Intent::RemoveIdle, _) => "no jobs are left".to_owned(),
             // The decision only says that scaling can wait.
             (Intent::Change(Change::Replace), _) => "a new version is being released".to_owned(),
-            (_, Some(decision)) => decision.why(),
+            (_, Some(decision)) => self.why.clone().unwrap_or_else(|| decision.why()),
             (_, None) => "requested by hand".to_owned(),
         }
     }
@@ -125,6 +127,6 @@ impl From<Change> for Intent {
 
 impl From<Operation> for Order {
     fn from(Operation { change, decision }: Operation) -> Self {
-        Self { intent: change.into(), decision }
+        Self { intent: change.into(), decision, why: None }
     }
 }

@@ -248,7 +248,9 @@ async fn forward(
             () = stopped.cancelled() => return,
             Some(command) = commands.recv() => command,
             Some((cluster, order)) = orders.recv() => {
-                let _ = tasks.get(cluster).map(|task| task.send(Instruction::Order(order)));
+                if let Some(task) = tasks.get(cluster) {
+                    let _ = task.send(Instruction::Order(order));
+                }
                 continue;
             }
             else => return,

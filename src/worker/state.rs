@@ -172,6 +172,11 @@ impl ClusterState {
         Some(Situation { observation, spec: &self.spec, policy: &self.policy })
     }
 
+    /// Returns the reason of a decision, with the droplets that are its cause.
+    pub(crate) fn why(&self, decision: &Decision) -> String {
+        self.observation.as_ref().map_or_else(|| decision.why(), |observation| decision.why_in(observation))
+    }
+
     /// Describes a refusal, with the droplets that are its cause.
     pub(crate) fn explain(&self, refusal: &Refusal) -> String {
         self.observation.as_ref().map_or_else(|| refusal.to_string(), |observation| refusal.explain(observation))

@@ -2,8 +2,9 @@
 
 mod forecast;
 mod properties;
+mod reasons;
 mod stepwise;
-mod target;
+pub mod target;
 mod thresholds;
 
 use std::collections::BTreeMap;
@@ -25,12 +26,12 @@ fn at(second: i64) -> Timestamp {
     Timestamp::from_second(NOW + second).unwrap()
 }
 
-fn spec() -> ClusterSpec {
+pub fn spec() -> ClusterSpec {
     static DEMO: LazyLock<ClusterSpec> = LazyLock::new(|| Scenario::named("demo").unwrap().cluster_spec());
     DEMO.clone()
 }
 
-fn policy() -> Policy {
+pub fn policy() -> Policy {
     Policy {
         min: 1,
         max: 4,
@@ -42,7 +43,7 @@ fn policy() -> Policy {
     }
 }
 
-fn droplet(number: u64) -> Droplet {
+pub fn droplet(number: u64) -> Droplet {
     Droplet {
         id: DropletId(number),
         name: if number == 0 { "web-base".to_owned() } else { format!("web{number:03}") },
@@ -100,7 +101,7 @@ fn cluster(readings: &[Option<(f64, f64)>]) -> Observation {
     seen
 }
 
-fn loads(loads: &[f64]) -> Observation {
+pub fn loads(loads: &[f64]) -> Observation {
     cluster(&loads.iter().map(|load| Some((*load, load * 100.0))).collect::<Vec<_>>())
 }
 

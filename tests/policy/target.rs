@@ -39,7 +39,7 @@ pub fn with_history(history: Vec<LoadSample>) -> Observation {
     let count = history.last().unwrap().serving as usize;
     // A load balancer lists only ten droplets by ID.
     let load_balancer = Some(LoadBalancer::example(Membership::ByTag("web".to_owned())));
-    Observation { history, load_balancer, ..loads(&vec![0.5; count]) }
+    Observation { history, load_balancer, ..super::cluster(&vec![None; count]) }
 }
 
 fn decide_with(observation: &Observation, policy: &Policy) -> Decision {
@@ -103,7 +103,7 @@ fn a_fluctuating_load_keeps_room_for_its_peaks() {
     let fluctuating: Vec<_> = (0..31).map(|i| (4.0, if i % 4 < 2 { 30.0 } else { 50.0 })).collect();
     let (calm, busy) = (outcome(&steady), outcome(&fluctuating));
     assert_eq!(calm.0, 4, "{}", calm.1);
-    assert!(busy.0 > 4 && busy.1.contains("with peaks of 100%"), "{}", busy.1);
+    assert!(busy.0 > 4 && busy.1.contains("with room for peaks"), "{}", busy.1);
 }
 
 #[test]

@@ -15,11 +15,11 @@ use crate::keymap::{KeyAction, KeyContext};
 use crate::release::{
     NextStep, PastRelease, ReleaseProgress, Waiting, is_replaceable, release_batches, release_step_duration,
 };
-use crate::scaling::Deployment;
+use crate::scaling::{CloneProgress, Deployment};
 use crate::tui::format::{UNKNOWN, age, fit};
 use crate::tui::overlays::describe_snapshots;
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{Charts, Subject, indented, panel, rows_of, value, wrap};
+use crate::tui::widgets::{Charts, RunningOperation, Subject, indented, panel, rows_of, value, wrap};
 use crate::worker::EventKind;
 
 /// The width of the first column, of the columns for both versions, and of their panel.
@@ -103,11 +103,16 @@ impl<'a> Comparison<'a> {
     fn outlook(&self) -> Vec<Line<'static>> {
         let theme = self.context.theme();
         let progress = ReleaseProgress::new(self.observation, &self.context.cluster.spec, &self.context.cluster.policy);
-        let text = match (&progress.step, self.context.cluster.running()) {
-            (NextStep::Wait(Waiting::Lock(_)), Some(own)) => own.kind.activity,
-            _ => &progress.text,
+        let next = match (&progress.step, RunningOperation::find(&self.context)) {
+            (NextStep::Wait(Waiting::Lock(_)), Some(own)) if own.state.kind.is_of_release() => {
+                let step = |clone: &CloneProgress| {
+                    Some(format!("{}: {}.", clone.name.as_ref()?, clone.current()?.phase.describe()))
+                };
+                own.state.clones.iter().find_map(step).unwrap_or_default()
+            }
+            (NextStep::Wait(Waiting::Lock(_)), Some(other)) => format!("{} first.", other.title),
+            _ => self.context.complete(&format!("{}.", progress.text)),
         };
-        let next = self.context.complete(&format!("{text}."));
         match progress.step {
             NextStep::Ended => return vec![format!("Result: {next}").into(), progress.serving().into()],
             NextStep::Blocked(_) => return vec![Line::styled(next, theme.error), progress.serving().into()],

@@ -234,10 +234,11 @@ fn last_decisions(context: &Context) -> Vec<Line<'static>> {
 fn costs(context: &Context) -> Vec<Line<'static>> {
     let (theme, policy) = (context.theme(), &context.cluster.policy);
     let cost = policy.max_monthly_cost.map(|cost| fact(theme, "Spending", format!("at most ${cost}/mo")));
+    let balancer = if context.cluster.spec.has_load_balancer() { ", with the load balancer" } else { "" };
     let bill = context.cluster.bill.map(|bill| {
         let (month, [so_far, forecast]) =
             (bill.month.strftime("%B"), [bill.so_far, bill.forecast].map(|amount| at_least(&bill, amount)));
-        fact(theme, "Bill", format!("{so_far} in {month}, {forecast} by its end if nothing changes"))
+        fact(theme, "Bill", format!("{so_far} in {month}, {forecast} by its end if nothing changes{balancer}"))
     });
     let cooldown = format!("{} from the start of each operation", format_duration(policy.scaling_interval));
     [fact(theme, "Cooldown", cooldown)].into_iter().chain(cost).chain(bill).collect()

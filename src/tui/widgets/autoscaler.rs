@@ -6,12 +6,12 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 use unicode_width::UnicodeWidthStr;
 
-use super::progress::RunningOperation;
+use super::progress::{RunningOperation, describe_release};
 use super::{account, wrap};
-use crate::cluster::{Metric, elapsed, format_duration, plural};
+use crate::cluster::{Metric, elapsed};
 use crate::findings::Level;
 use crate::next::Next;
-use crate::policy::{Decision, Need, Policy, Reason, ScalingAction};
+use crate::policy::{Policy, ScalingAction};
 use crate::release::{NextStep, ReleaseProgress};
 use crate::scaling::{OperationKind, Outcome};
 use crate::text::capitalize;
@@ -96,7 +96,7 @@ impl Autoscaler {
         };
         let operation = |running: &RunningOperation| Self {
             time: Some(running.time(context)),
-            ..summary(&running.title, theme.capacity, running.state.reason.clone(), running.steps(context))
+            ..summary(&running.title, theme.capacity, running.reason(context), running.steps(context))
         };
         let running = RunningOperation::find(context);
         if let Some(running) = running.as_ref().filter(|_| cluster.is_operating()) {
@@ -124,11 +124,12 @@ impl Autoscaler {
             let scaler = cluster.observation.as_ref().and_then(|seen| seen.scaled_by());
             let title = scaler.map(|scaler| format!("{} scales this cluster", scaler.host));
             let title = title.as_deref().unwrap_or("Autoscaling is off here");
-            return summary(title, theme.label, format!("Recommended: {decision}"), vec![hint]);
+            let advice = cluster.observation.as_ref().map(|seen| format!("Recommended: {}", decision.describe(seen)));
+            return summary(title, theme.label, advice.unwrap_or_default(), vec![hint]);
         }
         if decision.action != decision.wanted {
             let refusals: Vec<String> = decision.blocked_by.iter().map(|refusal| cluster.explain(refusal)).collect();
-            let wanted = format!("Would {}: {}", decision.wanted, decision.why());
+            let wanted = format!("Would {}: {}", decision.wanted, cluster.why(decision));
             return summary("Waiting", theme.warning, refusals.join("; "), vec![Line::styled(wanted, theme.label)]);
         }
         let is_held = matches!(cluster.outlook(), Some(Next::Wait(_) | Next::Blocked(_)));
@@ -139,48 +140,17 @@ impl Autoscaler {
             ScalingAction::NoChange => "No change",
         };
         let style = if decision.action == ScalingAction::NoChange { theme.label } else { theme.capacity };
-        summary(title, style, why(decision, &cluster.policy), vec![hint])
+        summary(title, style, cluster.why(decision), vec![hint])
     }
 }
 
 /// Says what a running release does. A blocked one is among the problems.
 fn release_step(context: &Context) -> Option<Line<'static>> {
     let cluster = context.cluster;
-    let observation = cluster.observation.as_ref().filter(|seen| seen.releasing.is_some())?;
-    let version = observation.version_name(observation.release.as_ref()?.target());
+    let observation = cluster.observation.as_ref()?;
+    let title = Span::styled(describe_release(observation)? + "  ", context.theme().capacity);
     let ReleaseProgress { step, text, .. } = ReleaseProgress::new(observation, &cluster.spec, &cluster.policy);
-    let title = Span::styled(format!("Releasing {version}  "), context.theme().capacity);
     (!matches!(step, NextStep::Blocked(_))).then(|| Line::from(vec![title, context.complete(&text).into()]))
-}
-
-/// Returns the reason of a decision.
-fn why(decision: &Decision, policy: &Policy) -> String {
-    let Reason::Target { need } = &decision.reason else { return decision.why() };
-    if decision.wanted != ScalingAction::NoChange {
-        return decision.why();
-    }
-    let mut needs = decision.rules.iter().filter_map(|rule| rule.need);
-    if let Some((busy, why)) = needs.find_map(|need| Some((need, need.explain_patience()?))) {
-        let Need { metric, value, target, .. } = busy;
-        return format!("{} {}, target {}: {why}", metric.title(), metric.format(value), metric.format(target));
-    }
-    if !(1..=decision.current).contains(&need.droplets) {
-        return decision.why();
-    }
-    if let Some(limit) = need.calm_below().filter(|_| need.droplets > 1) {
-        let (title, limit, time) = (need.metric.title(), need.metric.format(limit), policy.stabilization_down);
-        return format!("{title} must stay below {limit} for {} before scaling down", format_duration(time));
-    }
-    if need.recent > need.droplets {
-        let ago = format_duration(elapsed(need.recent_at, decision.at));
-        return format!(
-            "{} would be enough, but {} were needed {ago} ago",
-            plural(need.droplets, "droplet"),
-            need.recent
-        );
-    }
-    let verb = if need.droplets == 1 { "is" } else { "are" };
-    format!("{} {verb} enough", plural(need.droplets, "droplet"))
 }
 
 /// Returns the targets or the scale-up thresholds: `Targets: CPU 60%, response time 250 ms`.

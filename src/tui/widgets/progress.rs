@@ -7,11 +7,14 @@ use jiff::Timestamp;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
-use crate::cluster::{DropletStatus, Lock, Member, OperationTag, Stage, elapsed, format_duration};
+use crate::cluster::{
+    DropletStatus, Lock, Member, Observation, OperationTag, ReleaseState, Stage, elapsed, format_duration,
+};
 use crate::policy::ScalingAction;
 use crate::scaling::{CloneProgress, OperationKind, OperationState, Phase, PhaseState};
 use crate::text::capitalize;
 use crate::tui::Theme;
+use crate::tui::format::clock;
 use crate::tui::view::Context;
 use crate::worker::ConnectionState;
 
@@ -28,7 +31,9 @@ impl<'a> RunningOperation<'a> {
     #[must_use]
     pub fn find(context: &Context<'a>) -> Option<Self> {
         if let Some(operation) = context.cluster.running() {
-            return Some(Self { state: Cow::Borrowed(operation), title: operation.kind.activity.to_owned() });
+            let release = context.cluster.observation.as_deref().filter(|_| operation.kind == OperationKind::REPLACE);
+            let title = release.and_then(describe_release).unwrap_or_else(|| operation.kind.activity.to_owned());
+            return Some(Self { state: Cow::Borrowed(operation), title });
         }
         let observation = context.cluster.observation.as_deref()?;
         // Data from before the end of our own operation may still show its lock.
@@ -41,6 +46,17 @@ impl<'a> RunningOperation<'a> {
             _ => format!("{machine} is {}", state.kind.activity.to_lowercase()),
         };
         Some(Self { state: Cow::Owned(state), title })
+    }
+
+    /// Returns why it was started. The values in that are older than those on the screen, so this says when.
+    #[must_use]
+    pub fn reason(&self, context: &Context) -> String {
+        match self.state.reason.as_str() {
+            "" => String::new(),
+            // The title says it all.
+            _ if self.state.kind.is_of_release() => String::new(),
+            reason => format!("At {}: {reason}", clock(self.state.started_at, &context.options.zone)),
+        }
     }
 
     /// Returns a line for each droplet with its steps. The last one ends with what the operation is waiting for.
@@ -68,6 +84,14 @@ impl<'a> RunningOperation<'a> {
             if expected.is_zero() { String::new() } else { format!(" of about {}", format_duration(expected)) };
         format!("{}{of_expected}", format_duration(passed))
     }
+}
+
+/// Says which version a running release brings into service.
+#[must_use]
+pub fn describe_release(observation: &Observation) -> Option<String> {
+    let release = observation.release.as_ref().filter(|_| observation.releasing.is_some())?;
+    let verb = if release.state == ReleaseState::Rejected { "Going back to" } else { "Releasing" };
+    Some(format!("{verb} {}", observation.version_name(release.target())))
 }
 
 /// Reconstructs an operation of another machine from its lock and the state of its droplets.

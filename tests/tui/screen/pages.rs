@@ -267,3 +267,16 @@ fn the_traffic_is_that_of_all_droplets() {
     });
     screen.expect("Requests 100/s");
 }
+
+#[test]
+fn a_failed_droplet_is_named_as_the_cause() {
+    let mut screen = Screen::new(Fixture::new(3).manual());
+    screen.update(|state| {
+        let cluster = &mut state.clusters[0];
+        let seen = Arc::make_mut(cluster.observation.as_mut().unwrap());
+        seen.members[2].health = Health::Unhealthy;
+        Arc::make_mut(&mut cluster.policy).min = 3;
+        cluster.decision = Some(Arc::new(dropscale::policy::decide(seen, &cluster.spec, &cluster.policy)));
+    });
+    screen.expect("scale up: web002 failed: 2 of 3 serve, and the minimum is 3");
+}
