@@ -9,12 +9,18 @@ pub fn plural(count: usize, noun: &str) -> String {
     if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
 }
 
-/// Lists up to three names, or the first two and the last one: `web146, web147 … web299`.
+/// Lists up to three names in their order, or the first two and the last one: `web146, web147 … web299`.
 #[must_use]
 pub fn short_list<T, N: fmt::Display>(items: &[T], name: impl Fn(&T) -> N) -> String {
-    match items {
-        [first, second, _, .., last] => format!("{}, {} … {}", name(first), name(second), name(last)),
-        few => few.iter().map(|item| name(item).to_string()).collect::<Vec<_>>().join(", "),
+    let mut names: Vec<String> = items.iter().map(|item| name(item).to_string()).collect();
+    names.sort_by_cached_key(|name| {
+        // Otherwise web1000 would come before web999.
+        let (word, number) = name.split_at(name.trim_end_matches(|c: char| c.is_ascii_digit()).len());
+        format!("{word}{number:0>20}")
+    });
+    match &names[..] {
+        [first, second, _, .., last] => format!("{first}, {second} … {last}"),
+        few => few.join(", "),
     }
 }
 

@@ -181,6 +181,11 @@ pub enum FindingKind {
 }
 
 impl FindingKind {
+    /// Returns true if it is about the removal of its droplet.
+    pub(crate) fn is_of_removal(&self) -> bool {
+        matches!(self, Self::NotDrained(_) | Self::PartlyRemoved)
+    }
+
     /// The metric whose value is the problem.
     pub(crate) fn metric(&self) -> Option<Metric> {
         match self {

@@ -14,3 +14,4 @@ pub use finding::{Finding, FindingKey, Level};
 pub use kind::FindingKind;
 pub use release::ReleaseFinding;
 pub use text::{FindingGroup, group_findings};
+pub(crate) use text::{GONE, RESOLVED};

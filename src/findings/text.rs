@@ -7,6 +7,10 @@ use shell_words::quote;
 use super::{Finding, FindingKind, Level};
 use crate::cluster::{StuckDrain, dollars, format_duration, format_time_left, plural, short_list};
 
+/// What stands before a problem that has ended, and before that of a droplet that was deleted.
+pub const RESOLVED: &str = "Resolved";
+pub const GONE: &str = "Gone with the droplet";
+
 /// The same finding on one or more droplets. Never empty.
 #[derive(Debug)]
 pub struct FindingGroup<'a>(pub(super) Vec<&'a Finding>);
@@ -186,7 +190,7 @@ impl FindingGroup<'_> {
             FindingKind::NoLiveSamples { .. } => "Scaling by the metrics of DigitalOcean continues.",
             FindingKind::ServerErrors { .. } => "Requests of users fail.",
             FindingKind::DiskFull { .. } => "Writing will fail soon.",
-            FindingKind::LeftOut => "It may have run. It is not repeated.",
+            FindingKind::LeftOut => "The reboot or the command may have run, and is not repeated.",
             FindingKind::DuplicateName { .. } => "Commands need an ID to tell them apart.",
             FindingKind::DropletsOutsideCluster { .. } => "They get requests, but are neither counted nor measured.",
             FindingKind::FirewallGap { protects_serving: true, .. } => "A clone still runs while its connections end.",

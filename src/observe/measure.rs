@@ -223,7 +223,7 @@ mod tests {
         let report = |failures| metrics_unread(failures, &Observation::empty(now)).map(|problem| problem.to_string());
         assert_eq!(report(&[]), None);
         let text = report(&failures).unwrap();
-        assert!(text.starts_with("cannot read metrics of droplet 7, the load balancer … droplet 10: "), "{text}");
+        assert!(text.starts_with("cannot read metrics of droplet 7, droplet 8 … the load balancer: "), "{text}");
         assert!(text.contains("busy"), "{text}");
     }
 }

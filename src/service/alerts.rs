@@ -7,9 +7,9 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::cloud::CloudErrorKind;
-use crate::cluster::{Metric, Problem, ReleaseKind, ReleaseState, Verdict, elapsed, short_list};
+use crate::cluster::{DropletId, Metric, Problem, ReleaseKind, ReleaseState, Verdict, elapsed, short_list};
 use crate::config::NotifyEvent;
-use crate::findings::FindingKind;
+use crate::findings::{FindingKind, GONE, RESOLVED};
 use crate::next::{Next, Obstacle};
 use crate::policy::{Reason, Refusal};
 use crate::release::remark_on_times;
@@ -85,8 +85,8 @@ impl Alerts {
             }
             (alert.last_seen, alert.text) = (now, text);
         }
-        let (mut started, mut ended) = (BTreeMap::<_, Vec<String>>::new(), BTreeMap::<_, Vec<String>>::new());
-        for ((event, _), alert) in &mut self.alerts {
+        let (mut started, mut ended) = (BTreeMap::<_, Vec<String>>::new(), BTreeMap::<_, Vec<(&str, String)>>::new());
+        for ((event, droplet), alert) in &mut self.alerts {
             if alert.is_new(*event, now) {
                 (alert.notified_at, alert.is_open) = (Some(now), true);
                 started.entry(*event).or_default().push(alert.text.clone());
@@ -95,26 +95,33 @@ impl Alerts {
                 if !event.is_lasting() {
                     continue;
                 }
-                ended.entry(*event).or_default().push(alert.text.clone());
+                let is_gone = droplet
+                    .zip(cluster.observation.as_ref())
+                    .is_some_and(|(id, seen)| seen.member(DropletId(id)).is_none());
+                let how = if is_gone { GONE } else { RESOLVED };
+                ended.entry(*event).or_default().push((how, alert.text.clone()));
             }
         }
         self.alerts.retain(|_, alert| alert.is_open || elapsed(alert.last_seen, now) < MIN_INTERVAL);
-        let notification = |event: NotifyEvent, resolved: Option<NotifyEvent>, texts: &[String]| {
+        let notification = |event: NotifyEvent, resolved: Option<NotifyEvent>, text: String| {
             let (name, id) = (&cluster.spec.name, resolved.unwrap_or(event).key());
-            let text = clean(&short_list(texts, String::clone)).into_owned();
-            Notification {
-                id: format!("{name}-{}-{id}-{}", event.key(), now.as_second()),
-                at: now,
-                cluster: name.clone(),
-                event,
-                resolved,
-                text: if resolved.is_some() { format!("Resolved: {text}") } else { text },
-            }
+            let id = format!("{name}-{}-{id}-{}", event.key(), now.as_second());
+            Notification { id, at: now, cluster: name.clone(), event, resolved, text: clean(&text).into_owned() }
         };
-        let started = started.iter().map(|(event, texts)| notification(*event, None, texts));
-        let ended = ended.iter().map(|(event, texts)| notification(NotifyEvent::Recovered, Some(*event), texts));
+        let started = started.iter().map(|(event, texts)| notification(*event, None, short_list(texts, String::clone)));
+        let ended =
+            ended.iter().map(|(event, ends)| notification(NotifyEvent::Recovered, Some(*event), describe_ends(ends)));
         started.chain(ended).collect()
     }
+}
+
+/// Lists the problems that have ended, after the words for how they did.
+fn describe_ends(ends: &[(&str, String)]) -> String {
+    let describe = |how| {
+        let texts: Vec<&String> = ends.iter().filter(|(other, _)| *other == how).map(|(_, text)| text).collect();
+        (!texts.is_empty()).then(|| format!("{how}: {}", short_list(&texts, |text| *text)))
+    };
+    [RESOLVED, GONE].into_iter().filter_map(describe).collect::<Vec<_>>().join(". ")
 }
 
 impl Alert {
@@ -210,7 +217,7 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
             Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } => {
                 let leavers = cluster.observation.as_ref().and_then(|seen| refusal.describe_leavers(seen));
                 let leavers = leavers.map(|text| format!("; {text}")).unwrap_or_default();
-                add(NotifyEvent::AtMaximum, None, format!("{refusal}: {}{leavers}", decision.why()));
+                add(NotifyEvent::AtMaximum, None, format!("{refusal}: {}{leavers}", cluster.why(decision)));
             }
             Refusal::BackingOff { .. } => add(NotifyEvent::CannotScale, None, refusal.to_string()),
             _ if refusal.needs_attention() => add(NotifyEvent::CannotScale, None, cluster.explain(refusal)),
@@ -229,6 +236,8 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::Droplet;
+    use crate::findings::Finding;
     use crate::tui::fixtures::{Fixture, now};
 
     /// Reports what is sent over an hour, in minutes.
@@ -247,6 +256,16 @@ mod tests {
         let error = "DigitalOcean is not available".to_owned();
         let connection = ConnectionState::Failing { since: now(), error, kind, retry_at: now() };
         ClusterState { connection, ..cluster(Fixture::new(3)) }
+    }
+
+    #[test]
+    fn the_problem_of_a_deleted_droplet_is_gone_and_not_resolved() {
+        let (mut alerts, mut state) = (Alerts::default(), cluster(Fixture::new(3)));
+        let full = Finding::for_droplet(FindingKind::DiskFull { percent: 95.0 }, &Droplet::example(7, "web007"), true);
+        state.findings = vec![full].into();
+        alerts.update(&state, now());
+        let ended = alerts.update(&cluster(Fixture::new(3)), now() + CALM);
+        assert_eq!(ended[0].text, "Gone with the droplet: the disk of web007 is 95% full: free some space");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Evaluation, EventKind};
 use crate::cloud::{Usage, WrongClock};
 use crate::cluster::{DropletId, Observation, Problem, elapsed, short_list};
-use crate::findings::{Finding, FindingGroup, FindingKey, FindingKind, Level, group_findings};
+use crate::findings::{Finding, FindingGroup, FindingKey, FindingKind, GONE, Level, group_findings};
 use crate::policy::{Decision, Refusal, ScalingAction};
 
 /// Requests that fail again and again are reported after this time, and resolved after this time without a failure.
@@ -23,6 +23,8 @@ pub struct Changes {
     droplets: Option<BTreeMap<DropletId, String>>,
     /// Droplets that our operations have added or removed, which these operations report themselves.
     own: BTreeSet<DropletId>,
+    /// Whether the next release was started here, so that its operation reports it.
+    pub is_release_own: bool,
     findings: Vec<Finding>,
     /// Failed requests for a part of the cluster, with the times of the first and last failure.
     failed_requests: HashMap<FindingKey, (Timestamp, Timestamp, Finding)>,
@@ -41,7 +43,7 @@ impl Changes {
     pub fn find(&mut self, evaluation: &Evaluation, is_autoscaling: bool) -> Vec<EventKind> {
         let mut events = self.compare_droplets(&evaluation.observation);
         let findings = self.without_single_failures(&evaluation.findings, evaluation.observation.at);
-        events.extend(self.compare_findings(&findings));
+        events.extend(self.compare_findings(&findings, &evaluation.observation));
         if let Some(recommendation) = self.compare_decision(&evaluation.decision, is_autoscaling) {
             let mut refusals = evaluation.decision.blocked_by.iter();
             let leavers = refusals.find_map(|refusal| refusal.describe_leavers(&evaluation.observation));
@@ -53,7 +55,7 @@ impl Changes {
 
     /// Returns what has changed in a group that is only watched.
     pub fn find_watched(&mut self, observation: &Observation, findings: &[Finding]) -> Vec<EventKind> {
-        [self.compare_droplets(observation), self.compare_findings(findings)].concat()
+        [self.compare_droplets(observation), self.compare_findings(findings, observation)].concat()
     }
 
     /// Finds droplets that were added or removed by others.
@@ -91,13 +93,26 @@ impl Changes {
     }
 
     /// Finds new and resolved problems. The same problem on many droplets is one event.
-    fn compare_findings(&mut self, findings: &[Finding]) -> Vec<EventKind> {
+    fn compare_findings(&mut self, findings: &[Finding], observation: &Observation) -> Vec<EventKind> {
         let keys = |findings: &[Finding]| findings.iter().map(Finding::key).collect::<HashSet<FindingKey>>();
         let before = mem::replace(&mut self.findings, findings.to_vec());
         let (known, current) = (keys(&before), keys(findings));
-        let new = group_findings(findings.iter().filter(|finding| !known.contains(&finding.key())));
-        let is_resolved = |finding: &&Finding| finding.level() >= Level::Warning && !current.contains(&finding.key());
-        let resolved = group_findings(before.iter().filter(is_resolved));
+        let mut is_reported =
+            |it: &Finding| matches!(it.kind, FindingKind::Releasing { .. }) && mem::take(&mut self.is_release_own);
+        let new =
+            group_findings(findings.iter().filter(|finding| !known.contains(&finding.key()) && !is_reported(finding)));
+        let (mut resolved, mut gone) = (Vec::new(), Vec::new());
+        for finding in before.iter().filter(|it| it.level() >= Level::Warning && !current.contains(&it.key())) {
+            match finding.droplet.map(|id| observation.member(id)) {
+                Some(None) => gone.push(finding),
+                // A droplet that leaves is no longer checked.
+                Some(Some(member)) if member.is_draining() && !finding.kind.is_of_removal() => {
+                    self.findings.push(finding.clone())
+                }
+                _ => resolved.push(finding),
+            }
+        }
+        let (resolved, gone) = (group_findings(resolved), group_findings(gone));
         let droplet = |group: &FindingGroup| if let [only] = group.findings() { only.droplet } else { None };
         let new = new.iter().map(|group| EventKind::Finding {
             level: group.level(),
@@ -106,7 +121,12 @@ impl Changes {
         });
         let resolved =
             resolved.iter().map(|group| EventKind::FindingResolved { droplet: droplet(group), text: group.what() });
-        new.chain(resolved).collect()
+        let gone = gone.iter().map(|group| EventKind::Finding {
+            level: Level::Info,
+            droplet: droplet(group),
+            text: format!("{GONE}: {}", group.what()),
+        });
+        new.chain(resolved).chain(gone).collect()
     }
 
     /// Returns a recommendation that nothing acts on, if anything but its numbers is new.
@@ -161,6 +181,23 @@ mod tests {
         events.iter().map(EventKind::text).collect()
     }
 
+    fn compare(changes: &mut Changes, observation: &Observation) -> Vec<EventKind> {
+        changes.compare_findings(&findings(observation, &spec(), &policy()), observation)
+    }
+
+    #[test]
+    fn the_problem_of_a_deleted_droplet_is_gone_and_not_resolved() {
+        let (mut changes, mut seen) = (Changes::default(), observation(1..=2, DropletStatus::Active));
+        seen.members[1].droplet.status = DropletStatus::Off;
+        compare(&mut changes, &seen);
+        seen.members[1].droplet.tags.push(OperationTag { at: seen.at, nonce: Nonce::new(1) }.draining());
+        seen.locks.push(crate::cluster::Lock::new(seen.at, Nonce::new(1)));
+        assert_eq!(compare(&mut changes, &seen), []);
+        seen.members.pop();
+        let texts = texts(&compare(&mut changes, &seen));
+        assert!(texts.len() == 1 && texts[0].starts_with("Gone with the droplet: web002 is off"), "{texts:?}");
+    }
+
     #[test]
     fn droplets_that_others_add_or_remove_are_one_event() {
         let mut changes = Changes::default();
@@ -185,7 +222,7 @@ mod tests {
     #[test]
     fn a_problem_is_reported_once_and_once_when_it_is_resolved() {
         let mut changes = Changes::default();
-        let mut compare = |status| changes.compare_findings(&findings(&observation(1..=3, status), &spec(), &policy()));
+        let mut compare = |status| compare(&mut changes, &observation(1..=3, status));
         let off = compare(DropletStatus::Off);
         assert!(off.len() == 1 && off[0].text().starts_with("3 droplets"), "{off:?}");
         assert_eq!(compare(DropletStatus::Off), []);

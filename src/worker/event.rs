@@ -11,7 +11,7 @@ use serde::ser::{Serialize, SerializeStruct, Serializer};
 use super::{ClusterState, ConnectionState};
 use crate::cloud::{CloudError, Usage, WrongClock};
 use crate::cluster::{DropletId, Sample, ScalingRecord, elapsed, format_duration, plural};
-use crate::findings::{Finding, Level};
+use crate::findings::{Finding, Level, RESOLVED};
 use crate::policy::{Decision, Refusal};
 use crate::scaling::{OperationKind, Outcome};
 use crate::text::clean;
@@ -19,7 +19,7 @@ use crate::text::clean;
 /// Older events are dropped.
 const MAX_EVENTS: usize = 1000;
 
-/// Changes of the number of droplets within this time belong together.
+/// A scaling record explains the changes in the number of droplets within this time.
 const SAME_CHANGE: Duration = Duration::from_secs(600);
 
 /// Something that happened to a cluster.
@@ -154,6 +154,10 @@ impl EventKind {
                 Level::Info
             }
             Self::OperationEnded { kind, outcome: Outcome::Done(_), .. } if kind.only_starts_draining() => Level::Info,
+            // The steps succeed, but the release has not.
+            Self::OperationEnded { kind, outcome: Outcome::Done(_), droplet } if kind.is_going_back() => {
+                if droplet.is_some() { Level::Info } else { Level::Warning }
+            }
             Self::OperationEnded { outcome: Outcome::Done(_), .. }
             | Self::Reconnected { .. }
             | Self::FindingResolved { .. } => Level::Done,
@@ -264,7 +268,7 @@ impl EventKind {
             Self::Scaled(entry) => entry.to_string(),
             Self::ServingChanged { from, to } => format!("{from} → {to} droplets serving"),
             Self::Finding { text, .. } => text.clone(),
-            Self::FindingResolved { text, .. } => format!("Resolved: {text}"),
+            Self::FindingResolved { text, .. } => format!("{RESOLVED}: {text}"),
             Self::ClockOff(clock) => {
                 format!("The local clock is {clock} the server's. dropscale uses the server's time")
             }
@@ -365,22 +369,14 @@ impl ClusterState {
     }
 }
 
-/// Returns the changes in a number of droplets, the newest first. Those that follow each other in the same direction are one.
+/// Returns the changes in a number of droplets. Each is an event by itself, so that none changes when samples come and go.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "numbers of droplets")]
 fn changes(counts: &[Sample]) -> impl Iterator<Item = Event> {
-    let steps = counts.windows(2).rev().map(|pair| (pair[0].value as usize, pair[1].value as usize, pair[1].at));
-    let mut steps = steps.filter(|(from, to, _)| from != to).peekable();
-    std::iter::from_fn(move || {
-        let (mut from, to, at) = steps.next()?;
-        let mut start = at;
-        while let Some((earlier, _, earlier_at)) = steps.next_if(|(earlier, before, earlier_at)| {
-            (earlier < before) == (from < to) && elapsed(*earlier_at, start) <= SAME_CHANGE
-        }) {
-            (from, start) = (earlier, earlier_at);
-        }
+    let steps = counts.windows(2).map(|pair| (pair[0].value as usize, pair[1].value as usize, pair[1].at));
+    steps.filter(|(from, to, _)| from != to).map(|(from, to, at)| {
         // These ids never collide with those of recorded events, which start at 0.
         let id = at.as_millisecond().unsigned_abs();
-        Some(Event { id, at, kind: EventKind::ServingChanged { from, to }, count: 1 })
+        Event { id, at, kind: EventKind::ServingChanged { from, to }, count: 1 }
     })
 }
 
@@ -424,6 +420,16 @@ mod tests {
         }
         let counts: Vec<_> = events.iter().map(|event| (event.at, event.count)).collect();
         assert_eq!(counts, [(at(2), 2), (at(3), 1), (at(4), 1)]);
+    }
+
+    #[test]
+    fn a_past_change_stays_when_older_samples_are_forgotten_and_newer_ones_arrive() {
+        let counts =
+            [6.0, 5.0, 4.0, 3.0].into_iter().zip(0..).map(|(value, minute)| Sample { at: at(minute * 60), value });
+        let counts: Vec<Sample> = counts.collect();
+        let [before, after] =
+            [&counts[..3], &counts[1..]].map(|counts| changes(counts).find(|event| event.at == at(120)));
+        assert!(before.is_some() && before == after, "{before:?}, {after:?}");
     }
 
     #[test]

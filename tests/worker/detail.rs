@@ -31,7 +31,7 @@ async fn details_are_fetched_for_the_inspected_droplet() {
     let failed = stage.until("tried", |c| c.detail.as_ref().is_some_and(|d| d.droplet == other)).await;
     let problems = &failed.detail.unwrap().problems;
     assert!(
-        problems.len() == 1 && problems[0].starts_with("Cannot read its actions, free disk space … "),
+        problems.len() == 1 && problems[0].starts_with("Cannot read cached memory, disk size … "),
         "{problems:?}"
     );
 }
@@ -132,7 +132,7 @@ async fn details_that_cannot_be_updated_are_kept() {
         world.set_outage(true);
     });
     let failed =
-        stage.until("failed", |c| c.detail.as_ref().is_some_and(|d| d.problems[0].contains("its actions"))).await;
+        stage.until("failed", |c| c.detail.as_ref().is_some_and(|d| d.problems[0].contains("disk size"))).await;
     let failed = failed.detail.unwrap();
     assert_eq!((failed.actions_at, failed.series.len()), (part.actions_at, part.series.len()));
     assert!(failed.actions_at > first.actions_at);

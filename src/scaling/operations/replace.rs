@@ -33,6 +33,14 @@ impl OperationKind {
         phases: &[],
         request: |_| None,
     };
+
+    /// A step after the new version has failed.
+    pub(crate) const GO_BACK: &'static Self = &Self { direction: ScalingAction::Down, ..*Self::REPLACE };
+
+    /// Returns true for [`Self::GO_BACK`], which is equal to [`Self::REPLACE`].
+    pub(crate) fn is_going_back(&self) -> bool {
+        self == Self::REPLACE && self.direction == ScalingAction::Down
+    }
 }
 
 /// Returns the step to make now, or why there is none.

@@ -101,6 +101,7 @@ impl<C: Cloud> ClusterTask<'_, C> {
 
     fn start(&mut self, order: Order) {
         let (droplet, reason) = (order.intent.droplet(), order.reason());
+        self.changes.is_release_own |= order.kind() == OperationKind::DEPLOY;
         // The results of its steps tell the story of a release.
         if !order.kind().is_of_release() {
             self.log(EventKind::OperationStarted { kind: order.kind(), droplet, reason });
@@ -130,7 +131,15 @@ impl<C: Cloud> ClusterTask<'_, C> {
             *self.state.operation_counts.entry((operation.kind.key, outcome.is_done())).or_default() += 1;
         }
         let is_waiting = outcome.is_done() && operation.left_finishing().next().is_some();
-        let kind = if is_waiting { OperationKind::START_DRAINING } else { operation.kind };
+        let record = self.state.observation.as_ref().and_then(|observation| observation.release_record());
+        let kind = match operation.kind {
+            _ if is_waiting => OperationKind::START_DRAINING,
+            kind if kind == OperationKind::REPLACE && record.is_some_and(|it| it.has_failed()) => {
+                OperationKind::GO_BACK
+            }
+            kind => kind,
+        };
+        self.changes.is_release_own &= kind != OperationKind::DEPLOY || outcome.is_done();
         self.log(EventKind::OperationEnded { kind, droplet: operation.droplet(), outcome });
     }
 
