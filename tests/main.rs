@@ -21,6 +21,7 @@ mod release;
 mod released;
 mod rewritten_api;
 mod scaling;
+mod sentences;
 mod service;
 mod setup;
 mod simulated_api;

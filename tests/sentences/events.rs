@@ -1,0 +1,53 @@
+//! Events, each after its level.
+
+use std::sync::Arc;
+
+use dropscale::cloud::{CloudError, CloudErrorKind, Usage, WrongClock};
+use dropscale::cluster::{DropletId, Metric, RecordedReason, ScalingRecord};
+use dropscale::findings::Level;
+use dropscale::policy::Refusal;
+use dropscale::scaling::{OperationKind, Outcome};
+use dropscale::worker::EventKind;
+use jiff::SignedDuration;
+
+use super::decisions::with_target;
+use super::{Example, MINUTES, example, now, s};
+
+pub fn events() -> Vec<Example> {
+    let (kind, droplet) = (OperationKind::UP, Some(DropletId(2)));
+    let decision = Arc::new(with_target(Metric::Cpu, 60.0, &[&[(6.0, 84.0); 10]]));
+    let ended = |outcome| EventKind::OperationEnded { kind, droplet, outcome };
+    let outage = CloudError {
+        kind: CloudErrorKind::Temporary,
+        request: s("GET /v2/droplets"),
+        status: Some(503),
+        message: s("busy"),
+    };
+    let record = ScalingRecord::new(now(), (6, 9), RecordedReason::Target(Metric::Cpu, 84.0, 60.0), "bastion");
+    let all = [
+        EventKind::Autoscaling { on: true },
+        EventKind::AutoscalingRefused(Refusal::ReadOnly),
+        EventKind::OperationStarted { kind, droplet, reason: decision.why() },
+        EventKind::Recommendation { decision, is_autoscaling: false },
+        ended(Outcome::Done(s("web002 is serving"))),
+        ended(Outcome::Refused(Refusal::AtMaximum { max: 4, off: 0 }.to_string())),
+        ended(Outcome::Failed(s("web002 was not active within 5m. web002 was removed"))),
+        EventKind::Configured,
+        EventKind::ConfigurationProblem(s("dropscale.toml: `max` must be at least `min`")),
+        EventKind::OperationRefused { kind, droplet, refusal: Refusal::DropletLimit { limit: 10 } },
+        EventKind::OperationDropped(kind),
+        EventKind::OperationCrashed(s("task 7 panicked")),
+        EventKind::TaskCrashed(s("task 7 panicked")),
+        EventKind::Disconnected(outage),
+        EventKind::Reconnected { after: MINUTES },
+        EventKind::DropletsAdded { droplets: vec![DropletId(2)], names: s("web002") },
+        EventKind::DropletsRemoved { droplets: vec![DropletId(2), DropletId(3)], names: s("web002, web003") },
+        EventKind::Scaled(record),
+        EventKind::ServingChanged { from: 5, to: 4 },
+        EventKind::Finding { level: Level::Warning, droplet, text: s("web002 fails `clone.check`") },
+        EventKind::FindingResolved { droplet, text: s("web002 fails `clone.check`") },
+        EventKind::ClockOff(WrongClock::check(Some(SignedDuration::from_mins(5))).unwrap()),
+        EventKind::FewRequestsLeft(Usage { hour_left: 400, ..Usage::default() }),
+    ];
+    all.iter().map(|event| example(event, format!("{:?}: {}", event.level(), event.text()))).collect()
+}
