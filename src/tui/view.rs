@@ -154,7 +154,13 @@ impl<'a> Context<'a> {
     /// Adds to the commands in a message the flags that they need to reach this cluster.
     #[must_use]
     pub fn complete(&self, message: &str) -> String {
-        add_flags(message, &(cluster_flag(self.state, self.cluster) + &self.options.command_flags))
+        add_flags(message, &self.command_flags())
+    }
+
+    /// Returns the flags that a command in the shell needs to reach this cluster.
+    #[must_use]
+    pub fn command_flags(&self) -> String {
+        cluster_flag(self.state, self.cluster) + &self.options.command_flags
     }
 
     /// Returns the first key of an action, as the screen shows it.

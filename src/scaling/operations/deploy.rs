@@ -47,7 +47,9 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
     if rollout.is_continued_from(observation) {
         return Ok(context.plan_one(change, base, CONTINUE.to_owned(), requests));
     }
-    let text = format!("{}{}\n{}", describe_goal(&rollout), describe_base(&rollout, base), describe_effort(&rollout));
+    let (goal, effort) = (describe_goal(&rollout) + &describe_base(&rollout, base), describe_effort(&rollout));
+    let text =
+        format!("{goal}{}\n\n{}", effort.map(|effort| format!("\n{effort}")).unwrap_or_default(), remarks(&rollout));
     Ok(Plan { warnings: warnings(deployment, &rollout), ..context.plan_one(change, base, text, requests) })
 }
 
@@ -66,7 +68,7 @@ fn describe_goal(rollout: &Rollout<'_>) -> String {
     };
     match rollout.record.kind {
         ReleaseKind::Release => format!(
-            "Release {version} to cluster {}. One new droplet is tried first. If it works, {replaced}. Otherwise it is removed again.",
+            "Release {version} to cluster {}. One new droplet is tried first. If it works, {replaced}.",
             rollout.spec.name
         ),
         ReleaseKind::Cancel => {
@@ -93,18 +95,23 @@ fn describe_base(rollout: &Rollout<'_>, base: &Member) -> String {
     }
 }
 
-fn describe_effort(rollout: &Rollout<'_>) -> String {
+/// Returns what is true for every release. It comes last, as a paragraph of its own.
+fn remarks(rollout: &Rollout<'_>) -> String {
+    let older = "stop scaling during a release, and may create the old version after it";
+    format!("If dropscale stops here, {}. To be safe, {UPGRADE_OTHERS} {older}.", rollout.continuation())
+}
+
+/// Says how long it takes and what it costs, unless there is nothing to do.
+fn describe_effort(rollout: &Rollout<'_>) -> Option<String> {
     let count = rollout.outdated().len() + usize::from(rollout.needs_lasting_clone());
-    let continuation = rollout.continuation();
     if count == 0 && !rollout.is_trial() {
-        return format!("If dropscale stops here, {continuation}.");
+        return None;
     }
-    let room = rollout.room(false).unwrap_or(1);
-    if rollout.room(false).is_err() {
-        return format!(
-            "There is no room for more droplets, so each clone is removed before its successor starts. If dropscale stops here, {continuation}."
+    let Ok(room) = rollout.room(false) else {
+        return Some(
+            "There is no room for more droplets, so each clone is removed before its successor starts.".to_owned(),
         );
-    }
+    };
     let batches = if rollout.is_going_back() { vec![count] } else { release_batches(count) };
     let steps: usize = batches.iter().map(|batch| batch.div_ceil(room)).sum();
     let timing = &rollout.spec.timing;
@@ -114,14 +121,13 @@ fn describe_effort(rollout: &Rollout<'_>) -> String {
         release_step_duration(timing).saturating_sub(saved).saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX));
     let work = if rollout.spec.has_load_balancer() { "requests" } else { "jobs" };
     let total = rollout.monthly_costs().map(|(_, total)| format!(" Afterwards the cluster costs ${total:.2}/mo."));
-    format!(
-        "This takes about {}, with up to {} more at a time ({} each). Meanwhile both versions get {work}.{} If dropscale stops here, \
-         {continuation}.",
+    Some(format!(
+        "This takes about {}, with up to {} more at a time ({} each). Meanwhile both versions get {work}.{}",
         format_duration(time),
         plural(batches.into_iter().max().unwrap_or(1).min(room), "droplet"),
         format_price(rollout.price()),
         total.unwrap_or_default(),
-    )
+    ))
 }
 
 fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
@@ -158,7 +164,6 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
             .map(|remaining| format!("{}, and the release waits for that", Refusal::Paused { remaining })),
     );
     warnings.extend(observation.lock().map(|_| "this starts when the running operation has finished".to_owned()));
-    warnings.push(format!("{UPGRADE_OTHERS} stop scaling during a release, and may create the old version after it"));
     warnings
 }
 

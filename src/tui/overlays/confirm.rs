@@ -15,7 +15,7 @@ use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::policy::{Refusal, ScalingAction};
 use crate::scaling::{Change, Intent, OperationKind, Order, Plan, PlannedDroplets, Selection};
-use crate::text::capitalize;
+use crate::text::{add_flags, capitalize};
 use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
 use crate::tui::widgets::{RunningOperation, boxed_panel, overlay_area, scrollbar, scrolled_text, wrap};
 use crate::worker::{ClusterState, Command, ConnectionState};
@@ -23,7 +23,7 @@ use crate::worker::{ClusterState, Command, ConnectionState};
 /// After the plan has changed, it cannot be confirmed for this long.
 const TIME_TO_READ: Duration = Duration::from_secs(1);
 
-const WIDTH: u16 = 66;
+const WIDTH: u16 = 76;
 
 /// What the user is asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,6 +45,8 @@ struct Dialog {
     /// What happens, for the user.
     text: String,
     warnings: Vec<String>,
+    /// What is good to know, after the warnings.
+    remarks: String,
     /// The API requests, in a dry run.
     requests: Vec<String>,
     button: Option<&'static str>,
@@ -208,6 +210,9 @@ impl View for Confirm {
         }
         let warning = |text: &String| Line::from(vec![Span::styled("! ", theme.warning), text.clone().into()]);
         lines.extend(dialog.warnings.iter().map(warning));
+        if !dialog.remarks.is_empty() {
+            lines.extend([Line::default(), Line::styled(dialog.remarks.clone(), theme.label)]);
+        }
         if !dialog.requests.is_empty() {
             lines.extend([Line::default(), "These API requests would be sent:".bold().into()]);
             lines.extend(dialog.requests.iter().flat_map(|text| text.lines()).map(|line| Line::from(line.to_owned())));
@@ -289,12 +294,14 @@ fn explain_operation(context: &Context, intent: &Intent, is_chosen: bool) -> Dia
         Ok(plan) => plan,
         Err(why) => return Dialog { title: kind.title.to_owned(), text: capitalize(&why), ..Dialog::default() },
     };
-    let other = if is_chosen { "\n\nTo remove another clone, select it first." } else { "" };
+    let (text, remarks) = plan.text.split_once("\n\n").unwrap_or((&plan.text, ""));
+    let remarks = if is_chosen { "To remove another clone, select it first." } else { remarks };
     let order = Some((context.settings.cluster, Order::requested(intent.as_planned(&plan))));
     let next = intent.question_about_jobs(&context.cluster.spec).map(|_| Question::InterruptJobs(intent.clone()));
     Dialog {
         title: format!("{}?", kind.title),
-        text: format!("{}{other}", plan.text),
+        text: text.to_owned(),
+        remarks: add_flags(remarks, &context.command_flags()),
         warnings: warnings(context, &plan.warnings, kind),
         requests: plan.requests.iter().map(describe_request).collect(),
         button: Some(kind.button),
