@@ -22,6 +22,11 @@ fn nothing_is_lost_with_an_api_that_answers_late() {
     try_seeds(run::LATE_SEEDS, SEEDS / 2);
 }
 
+#[test]
+fn people_may_remove_a_clone_that_they_took_out_while_nothing_serves() {
+    run::start(17768, false).unwrap();
+}
+
 fn try_seeds(first: u64, count: u64) {
     let next = AtomicU64::new(first);
     let work = || {

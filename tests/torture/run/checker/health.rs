@@ -31,6 +31,15 @@ impl Checker {
             .then(|| format!("{has} serve after {} {}, fewer than the minimum", call.method, call.path))
     }
 
+    /// Nothing returns a clone to the load balancer if people have taken it out, and then confirmed its removal.
+    pub(super) fn follow_confirmed_removals(&mut self, call: &Call, before: &BTreeMap<u64, Seen>) {
+        let kind = usize::try_from(call.caller / 1000).ok().and_then(|actor| self.kinds.get(actor));
+        if matches!(kind, Some(ActorKind::Terminal)) && call.path.starts_with("/v2/tags/dropscale:draining:") {
+            let is_taken_out = |id| before.get(&id).is_some_and(|was| !was.attached && !was.has_operation());
+            self.joined.retain(|id| !(is_taken_out(*id) && self.droplets.get(id).is_some_and(Seen::has_operation)));
+        }
+    }
+
     /// A clone that left the load balancer must serve again if the others fail before it is shut down. A drained worker cannot.
     pub(super) fn check_shutdown(&self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) -> Option<String> {
         // A droplet that a person has taken out stays out after its reboot.

@@ -57,7 +57,7 @@ pub struct Checker {
     operating: BTreeMap<u32, Lock>,
     /// New droplets that the controller which created them has not seen yet.
     unasked: BTreeSet<(u32, u64)>,
-    /// The droplets that have ever been behind the load balancer.
+    /// The droplets that have been behind the load balancer, and must return to it if nothing else serves.
     joined: BTreeSet<u64>,
     /// For each droplet, when it got the tag for the last check of a removal.
     checked: BTreeMap<u64, Timestamp>,
@@ -182,6 +182,7 @@ impl Checker {
     fn check(&mut self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) {
         self.follow_renewals(now);
         self.follow_drains();
+        self.follow_confirmed_removals(call, before);
         let mut faults = Vec::new();
         let after = self.droplets.clone();
         let gone = before.iter().filter(|(id, _)| !after.contains_key(id));
