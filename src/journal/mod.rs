@@ -72,7 +72,12 @@ impl Journal {
         let Some(writer) = self.writer.clone() else { return report };
         let (cluster, account, clock) = (self.cluster.clone(), self.account.clone(), self.clock.clone());
         if let Some(decision) = &order.decision {
-            let record = Record::from_decision(&cluster, decision, order.kind());
+            let record = Record::from_decision(
+                &cluster,
+                decision,
+                order.why.clone().unwrap_or_else(|| decision.why()),
+                order.kind(),
+            );
             writer.write(Record { account: account.clone(), ..record });
         }
         let steps = Mutex::new(Steps::default());

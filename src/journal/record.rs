@@ -107,11 +107,11 @@ impl Record {
     }
 
     /// A decision that leads to an operation of this kind.
-    pub(super) fn from_decision(cluster: &str, decision: &Decision, kind: &OperationKind) -> Self {
+    pub(super) fn from_decision(cluster: &str, decision: &Decision, why: String, kind: &OperationKind) -> Self {
         Self {
             kind: Some(kind.key.to_owned()),
-            reason: Some(decision.why()),
-            text: Some(decision.to_string()),
+            text: Some(decision.sentence(&why)),
+            reason: Some(why),
             decision: serde_json::to_value(decision).ok(),
             ..Self::new(decision.at, cluster, RecordKind::Evaluation)
         }

@@ -145,7 +145,7 @@ mod tests {
             count: 1,
             serving,
         };
-        Record::from_decision("web", &decision, OperationKind::UP)
+        Record::from_decision("web", &decision, decision.why(), OperationKind::UP)
     }
 
     #[test]

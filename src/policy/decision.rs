@@ -156,7 +156,12 @@ impl Need {
     #[must_use]
     pub fn explain_patience(&self) -> Option<&'static str> {
         let is_busy = super::stepwise::applies_to(self.metric) && self.value > self.target;
-        is_busy.then_some(if self.droplets == 0 { "more droplets did not help" } else { "waiting for more samples" })
+        is_busy.then_some(match self.droplets {
+            // It also has no number while it waits for samples.
+            0 if self.metric == Metric::Memory => "it is not known that more droplets help",
+            0 => "more droplets did not help",
+            _ => "waiting for more samples",
+        })
     }
 
     /// Returns the value below which the metric must stay until a droplet is removed. `None` if the number of droplets can be

@@ -15,6 +15,10 @@ impl Need {
         let (title, is_addition) = (self.metric.title(), decision.wanted == ScalingAction::Up);
         match self.forecast {
             Some(forecast) if decision.wanted == ScalingAction::Down => forecast.explain_removal(),
+            Some(forecast) if !is_addition && self.recent > self.droplets => match forecast.later {
+                Some(later) => format!("{forecast}, and usually {later} soon"),
+                None => format!("{forecast}, but what comes next is not known yet"),
+            },
             Some(forecast) => forecast.to_string(),
             None if stepwise::applies_to(self.metric) => self.explain_step(decision),
             None if is_addition && self.droplets > decision.current && self.droplets <= round_up(self.serving) => {
@@ -41,7 +45,8 @@ impl Need {
         let Self { metric, value, target, serving, droplets, .. } = *self;
         let plain = round_up(value * serving / target);
         // After rounding, the value can look as if one droplet less were enough.
-        let is_just_over = plain > 1 && metric.format((plain - 1) as f64 * target / serving) == metric.format(value);
+        let printed = metric.format_number(value).parse().unwrap_or(value);
+        let is_just_over = round_up(printed * serving / target) < plain;
         let just_over = if is_just_over { "just over " } else { "" };
         let measured = match format!("{serving:.1}").trim_end_matches(".0") {
             count if count == decision.serving.to_string() => self.measured(decision, just_over),
@@ -131,30 +136,37 @@ impl Decision {
         let sampled = self.rules.iter().find(|rule| rule.serving < self.serving);
         let Some((rule, value)) = sampled.and_then(|rule| Some((rule, rule.value?))) else { return text };
         let mean = rule.metric.format_mean(value, rule.margin);
-        format!("{text} ({} of {} sampled: {mean})", rule.serving, self.serving)
+        let is_named = text.starts_with(rule.metric.title());
+        let name = if is_named { String::new() } else { format!("{} ", rule.metric.title()) };
+        format!("{text} ({} of {} sampled: {name}{mean})", rule.serving, self.serving)
     }
 
     /// Like [`Self::why`], and names the droplets whose failure is the cause.
     pub(crate) fn why_in(&self, observation: &Observation) -> String {
-        let has_failed = |member: &&Member| member.is_in_rotation() && member.health == Health::Unhealthy;
-        let lost: Vec<&Member> = observation.members.iter().filter(|it| has_failed(it) || it.is_off()).collect();
-        let (count, needs) = match self.reason {
-            Reason::Target { need } if !stepwise::applies_to(need.metric) => {
-                (need.droplets, format!("{} needs {}", need.metric.title(), need.droplets))
-            }
-            Reason::BelowMinimum { min } => (min, format!("the minimum is {min}")),
+        let (count, needs, is_load_same) = match self.reason {
+            Reason::Target { need } if !stepwise::applies_to(need.metric) => (
+                need.droplets,
+                format!("{} needs {}", need.metric.title(), need.droplets),
+                need.droplets <= round_up(need.serving),
+            ),
+            Reason::BelowMinimum { min } => (min, format!("the minimum is {min}"), true),
             _ => return self.why(),
         };
-        if self.wanted != ScalingAction::Up || lost.is_empty() || count > self.current + lost.len() {
+        let members = || observation.members.iter().filter(|member| !member.is_draining());
+        let failed: Vec<&Member> =
+            members().filter(|it| it.is_in_rotation() && it.health == Health::Unhealthy).collect();
+        // One that has been off for long does not explain a higher load.
+        let off: Vec<&Member> = members().filter(|member| member.is_off() && is_load_same).collect();
+        let lost = failed.len() + off.len();
+        if self.wanted != ScalingAction::Up || lost == 0 || count > self.current + lost {
             return self.why();
         }
-        let what = match &lost[..] {
-            _ if lost.iter().any(has_failed) => "failed",
-            [_] => "is off",
-            _ => "are off",
+        let say = |(members, verb): (&[&Member], &str)| {
+            (!members.is_empty()).then(|| format!("{} {verb}", short_list(members, |it| it.droplet.name.clone())))
         };
-        let (names, all) = (short_list(&lost, |member| member.droplet.name.clone()), self.serving + lost.len());
-        format!("{names} {what}: {} of {all} serve, and {needs}", self.serving)
+        let causes = [(&failed[..], "failed"), (&off, if off.len() == 1 { "is off" } else { "are off" })].map(say);
+        let causes: Vec<String> = causes.into_iter().flatten().collect();
+        format!("{}: {} of {} serve, and {needs}", causes.join(", and "), self.serving, self.serving + lost)
     }
 
     /// Like its `Display`, with the reason of [`Self::why_in`].
@@ -162,7 +174,7 @@ impl Decision {
         self.sentence(&self.why_in(observation))
     }
 
-    fn sentence(&self, why: &str) -> String {
+    pub(crate) fn sentence(&self, why: &str) -> String {
         if self.action != self.wanted {
             // What prevents the action comes first, because narrow screens cut off the end.
             let refusals: Vec<String> = self.blocked_by.iter().map(ToString::to_string).collect();
@@ -172,6 +184,7 @@ impl Decision {
         let is_other_count = match self.reason {
             Reason::Target { need } => ![need.droplets, self.current].contains(&self.desired),
             Reason::Surge { surge } => surge.droplets != self.desired,
+            Reason::BelowMinimum { min } => self.desired > min,
             _ => false,
         };
         let count = if is_other_count { format!(" to {}", self.desired) } else { String::new() };

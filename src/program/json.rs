@@ -114,7 +114,7 @@ pub fn status(StatusValues { evaluation, spec, policy, usage, command_flags }: S
         "clusterMetrics": cluster,
         "scaleUp": decision.action == ScalingAction::Up,
         "scaleDown": decision.action == ScalingAction::Down,
-        "recommendation": decision.to_string(),
+        "recommendation": decision.describe(observation),
         "dropletCount": observation.count(),
         "cooldownRemaining": cooldown.map_or(0, seconds_left),
         "nextLimits": next_limits(policy, observation),

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::cloud::CloudErrorKind;
-use crate::cluster::{DropletId, Metric, Problem, ReleaseKind, ReleaseState, Verdict, elapsed, short_list};
+use crate::cluster::{DropletId, Member, Metric, Problem, ReleaseKind, ReleaseState, Verdict, elapsed, short_list};
 use crate::config::NotifyEvent;
 use crate::findings::{FindingKind, GONE, RESOLVED};
 use crate::next::{Next, Obstacle};
@@ -72,8 +72,8 @@ impl Alerts {
     /// Returns what is new. Call it every few seconds.
     pub fn update(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Notification> {
         let updated_at = std::mem::replace(&mut self.updated_at, now);
-        for ((event, _), alert) in &mut self.alerts {
-            if alert.last_seen == updated_at && may_continue(*event, cluster) {
+        for (key, alert) in &mut self.alerts {
+            if alert.last_seen == updated_at && may_continue(*key, cluster) {
                 alert.last_seen = now;
             }
         }
@@ -135,11 +135,15 @@ impl Alert {
 }
 
 /// Returns true if it is not known yet whether an event is over.
-fn may_continue(event: NotifyEvent, cluster: &ClusterState) -> bool {
+fn may_continue((event, droplet): AlertKey, cluster: &ClusterState) -> bool {
+    // A droplet that leaves is no longer checked.
+    let member = droplet.and_then(|id| cluster.observation.as_ref()?.member(DropletId(id)));
+    let is_checked = matches!(event, NotifyEvent::DiskFull | NotifyEvent::DropletFailing);
     let errors = cluster.observation.as_ref().and_then(|seen| seen.cluster_readings.get(&Metric::Errors));
     let may_fail = cluster.policy.warn_errors.is_some_and(|limit| errors.is_none_or(|errors| errors.value > limit));
     cluster.connection != ConnectionState::Live
         || cluster.is_operating()
+        || (is_checked && member.is_some_and(Member::is_draining))
         || (event == NotifyEvent::ServerErrors && may_fail)
 }
 

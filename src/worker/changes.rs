@@ -97,17 +97,17 @@ impl Changes {
         let keys = |findings: &[Finding]| findings.iter().map(Finding::key).collect::<HashSet<FindingKey>>();
         let before = mem::replace(&mut self.findings, findings.to_vec());
         let (known, current) = (keys(&before), keys(findings));
-        let mut is_reported =
-            |it: &Finding| matches!(it.kind, FindingKind::Releasing { .. }) && mem::take(&mut self.is_release_own);
+        let is_release = |finding: &Finding| matches!(finding.kind, FindingKind::Releasing { .. });
+        let is_own = findings.iter().any(is_release) && mem::take(&mut self.is_release_own);
         let new =
-            group_findings(findings.iter().filter(|finding| !known.contains(&finding.key()) && !is_reported(finding)));
+            group_findings(findings.iter().filter(|it| !(known.contains(&it.key()) || (is_own && is_release(it)))));
         let (mut resolved, mut gone) = (Vec::new(), Vec::new());
         for finding in before.iter().filter(|it| it.level() >= Level::Warning && !current.contains(&it.key())) {
             match finding.droplet.map(|id| observation.member(id)) {
                 Some(None) => gone.push(finding),
                 // A droplet that leaves is no longer checked.
                 Some(Some(member)) if member.is_draining() && !finding.kind.is_of_removal() => {
-                    self.findings.push(finding.clone())
+                    self.findings.push(finding.clone());
                 }
                 _ => resolved.push(finding),
             }

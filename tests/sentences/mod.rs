@@ -59,7 +59,7 @@ fn the_sentences_read_as_before() {
     let mut text = String::new();
     for (heading, _, examples) in parts() {
         let _ = writeln!(text, "\n# {heading}\n");
-        examples.iter().for_each(|(_, sentence)| _ = writeln!(text, "{sentence}"));
+        text.extend(examples.into_iter().map(|(_, sentence)| sentence + "\n"));
     }
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
         insta::assert_snapshot!("sentences", text);
