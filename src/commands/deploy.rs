@@ -5,7 +5,6 @@ use clap::Args;
 use serde_json::json;
 
 use super::scale::{CONFIRMED, Preview, reporter};
-use crate::cloud::ApiRequest;
 use crate::cluster::{Droplet, Image, Observation};
 use crate::observe::find_image;
 use crate::policy::{NotReleased, Refusal};
@@ -16,7 +15,7 @@ use crate::program::session::Session;
 use crate::program::signals::Signals;
 use crate::release::{Deployment, ReleaseProgress, Rollout, describe_end, unused_snapshots};
 use crate::scaling::{Change, OperationKind, Plan};
-use crate::setup::{Builder, SNAPSHOT_TIME, SetupError, unused_name};
+use crate::setup::{SetupError, SnapshotTaker};
 use crate::text::capitalize;
 use crate::worker::{ReleaseEnd, ReleaseError};
 
@@ -50,8 +49,8 @@ pub struct DeployArgs {
 pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let command = DeployCommand { args, session, console };
     let mut controller = session.scaling_controller();
-    let mut observation = controller.read_for_release().await?;
-    let deployment = command.read_request(&mut observation).await?;
+    let observation = controller.read_for_release().await?;
+    let deployment = command.read_request(&observation).await?;
     let mut deployment = command.offer_retirement(deployment, &observation);
     let base = &observation.require_base(session.spec()).map_err(Refusal::from)?.droplet;
     let plan = match command.plan(&deployment, &observation) {
@@ -60,11 +59,11 @@ pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Resu
         }
         plan => plan?,
     };
-    if !command.confirm(plan, &deployment, base)? {
+    if !command.confirm(plan, &deployment)? {
         return Ok(Exit::Done);
     }
     let mut signals = Signals::listen()?;
-    if deployment.is_fresh {
+    if deployment.lacks_snapshot() {
         deployment.release.other.image = command.take_snapshot(base, &deployment.snapshot, &mut signals).await?.id;
     }
     let stop = async {
@@ -83,8 +82,8 @@ struct DeployCommand<'a> {
 }
 
 impl DeployCommand<'_> {
-    /// Returns what the arguments ask for. A snapshot that has to be taken is added to the observation, so that it can be planned with.
-    async fn read_request(&self, observation: &mut Observation) -> Result<Deployment, Failure> {
+    /// Returns what the arguments ask for.
+    async fn read_request(&self, observation: &Observation) -> Result<Deployment, Failure> {
         let (args, spec, size) = (self.args, self.session.spec(), self.args.size.as_deref());
         let running =
             Deployment::resume(observation).filter(|running| size.is_none_or(|size| size == running.version().size));
@@ -100,29 +99,9 @@ impl DeployCommand<'_> {
                 Deployment::of(&image.map_err(|_| no_snapshot(name, observation))?, size, observation, spec)?
             }
             (None, Some(running)) => running,
-            (None, None) => {
-                let image = self.expected_snapshot(observation)?;
-                observation.snapshots = observation.snapshots.iter().chain([&image]).cloned().collect();
-                Deployment { is_fresh: true, ..Deployment::of(&image, size, observation, spec)? }
-            }
+            (None, None) => Deployment::of_new_snapshot(size, observation, spec)?,
         };
         Ok(Deployment { is_strict: args.strict, ..deployment }.with_options(args.extra, args.retire_base))
-    }
-
-    /// The snapshot of the base droplet as it will be, except for its id.
-    fn expected_snapshot(&self, observation: &Observation) -> Result<Image, Refusal> {
-        let spec = self.session.spec();
-        let base = &observation.require_base(spec)?.droplet;
-        let name = format!("{}-{}", spec.clone_prefix, observation.at.strftime("%Y%m%d-%H%M"));
-        Ok(Image {
-            id: 0,
-            name: unused_name(&name, |name| observation.snapshots.iter().any(|image| image.name == name)),
-            distribution: None,
-            created_at: Some(observation.at),
-            regions: vec![base.region.clone()],
-            min_disk_gib: base.size.disk_gib,
-            droplet: Some(base.id),
-        })
     }
 
     fn plan(&self, deployment: &Deployment, observation: &Observation) -> Result<Plan, Refusal> {
@@ -141,15 +120,8 @@ impl DeployCommand<'_> {
     }
 
     /// Shows the plan and asks for confirmation. Returns false in a dry run.
-    fn confirm(&self, mut plan: Plan, deployment: &Deployment, base: &Droplet) -> Result<bool, Failure> {
+    fn confirm(&self, mut plan: Plan, deployment: &Deployment) -> Result<bool, Failure> {
         let name = &deployment.snapshot;
-        if deployment.is_fresh {
-            plan.text = format!(
-                "Take snapshot {name} of {} while it runs. That takes {SNAPSHOT_TIME}.\n{}",
-                base.name, plan.text
-            );
-            plan.requests = vec![ApiRequest::take_snapshot(base.id, name)];
-        }
         for text in plan.warnings.iter_mut().chain([&mut plan.text]) {
             *text = self.session.command_flags.complete(text);
         }
@@ -163,17 +135,14 @@ impl DeployCommand<'_> {
     async fn take_snapshot(&self, base: &Droplet, name: &str, signals: &mut Signals) -> Result<Image, Failure> {
         let say = |text: &str| self.say(text);
         let cloud = self.session.cloud.strict();
-        let builder = Builder::new(&cloud, &say);
+        let taker = SnapshotTaker { cloud: &cloud, report: &say };
         let result = tokio::select! {
-            result = builder.take_new_snapshot(base, name) => result,
+            result = taker.take(base, name, false) => result,
             () = signals.receive() => Err(SetupError::Stopped),
         };
-        let later = format!("Nothing was released. If the snapshot appears, `dropscale deploy {name}` releases it");
         result.map_err(|error| match error {
             SetupError::Cloud(error) if !error.is_transient() => error.into(),
-            SetupError::Cloud(error) => Failure::new(Exit::Failed, format!("{error}. {later}")),
-            SetupError::Stopped => Failure::new(Exit::Failed, format!("stopped. {later}")),
-            _ => Failure::new(Exit::Failed, "DigitalOcean could not take the snapshot. Run the command again"),
+            error => Failure::new(Exit::Failed, error.explain_for_release(name)),
         })
     }
 

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::text;
 use crate::cloud::{ApiRequest, Cloud};
-use crate::cluster::{DropletId, Observation, Pause, elapsed, format_duration};
+use crate::cluster::{DropletId, Pause, elapsed, format_duration};
 use crate::config::{Moment, parse_duration};
 use crate::policy::Refusal;
 use crate::program::console::Console;
@@ -15,7 +15,7 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::json::planned;
 use crate::program::options::duration_within;
 use crate::program::session::Session;
-use crate::scaling::delete_tags;
+use crate::scaling::{delete_tags, replaced_pause_tags};
 
 /// The arguments of `pause`.
 #[derive(Debug, Clone, Args)]
@@ -25,13 +25,11 @@ pub struct PauseArgs {
     pub time: Moment,
 }
 
-const LONGEST_PAUSE: Duration = Duration::from_secs(30 * 86_400);
-
 fn pause_time(text: &str) -> Result<Moment, String> {
     // `pause 02:00:00` means two hours.
     match Moment::parse(text)? {
         moment if parse_duration(text).is_err() && !matches!(moment, Moment::After(_)) => Ok(moment),
-        _ => duration_within(text, Duration::from_secs(60), LONGEST_PAUSE).map(Moment::After),
+        _ => duration_within(text, Duration::from_secs(60), Pause::LONGEST).map(Moment::After),
     }
 }
 
@@ -43,11 +41,11 @@ pub async fn pause(args: &PauseArgs, session: &Session, console: Console) -> Res
     let until = args
         .time
         .resolve(now, &schedule.time_zone)
-        .filter(|until| *until > now && elapsed(now, *until) <= LONGEST_PAUSE);
+        .filter(|until| *until > now && elapsed(now, *until) <= Pause::LONGEST);
     let pause =
         Pause { until: until.ok_or_else(|| Failure::new(Exit::Usage, "the pause must end within the next 30 days"))? };
     let tag = pause.tag(&session.spec().clone_prefix);
-    let previous: Vec<String> = tags(&observation, session).into_iter().filter(|other| *other != tag).collect();
+    let previous = replaced_pause_tags(Some(pause), &observation, &session.spec().clone_prefix);
     if show_dry_run(session, console, &previous, Some((&tag, base)))? {
         return Ok(Exit::Done);
     }
@@ -69,7 +67,7 @@ pub async fn pause(args: &PauseArgs, session: &Session, console: Console) -> Res
 /// Ends the pause.
 pub async fn resume(session: &Session, console: Console) -> Result<Exit, Failure> {
     let observation = session.observer().read().await?;
-    let tags = tags(&observation, session);
+    let tags = replaced_pause_tags(None, &observation, &session.spec().clone_prefix);
     if show_dry_run(session, console, &tags, None)? {
         return Ok(Exit::Done);
     }
@@ -80,16 +78,6 @@ pub async fn resume(session: &Session, console: Console) -> Result<Exit, Failure
         None => format!("Autoscaling of {name} was not paused"),
     };
     report(&message, console)
-}
-
-/// Returns the tags of all pauses, including expired and lost ones.
-fn tags(observation: &Observation, session: &Session) -> Vec<String> {
-    observation
-        .pauses
-        .iter()
-        .chain(&observation.lost.pauses)
-        .map(|pause| pause.tag(&session.spec().clone_prefix))
-        .collect()
 }
 
 /// In a dry run, shows the requests and returns true. Otherwise the changes have to be made.

@@ -38,6 +38,23 @@ pub(crate) enum ReleaseStart {
     Write(Box<Observation>),
 }
 
+/// The ID of a snapshot that does not exist yet.
+const NOT_TAKEN: u64 = 0;
+
+/// Returns the snapshot of the base droplet as it will be, except for its ID.
+fn expected_snapshot(name: String, observation: &Observation, spec: &ClusterSpec) -> Result<Image, Refusal> {
+    let base = &observation.require_base(spec)?.droplet;
+    Ok(Image {
+        id: NOT_TAKEN,
+        name,
+        distribution: None,
+        created_at: Some(observation.at),
+        regions: vec![base.region.clone()],
+        min_disk_gib: base.size.disk_gib,
+        droplet: Some(base.id),
+    })
+}
+
 impl Deployment {
     /// Tries a snapshot, and replaces all clones if it works.
     #[must_use]
@@ -63,6 +80,24 @@ impl Deployment {
         let running = observation.release.as_ref().map(Release::target).filter(|target| target.image == image.id);
         let size = size.unwrap_or(&running.unwrap_or(&in_use).size).to_owned();
         Ok(Self::start(image, &size, false, in_use, observation))
+    }
+
+    /// Releases a snapshot of the base droplet that has yet to be taken.
+    pub(crate) fn of_new_snapshot(
+        size: Option<&str>,
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> Result<Self, Refusal> {
+        let stem = format!("{}-{}", spec.clone_prefix, observation.at.strftime("%Y%m%d-%H%M"));
+        let mut names = [stem.clone()].into_iter().chain((2..).map(|number| format!("{stem}-{number}")));
+        let name = names.find(|name| observation.snapshots.iter().all(|image| image.name != *name)).unwrap_or_default();
+        let image = expected_snapshot(name, observation, spec)?;
+        Ok(Self { is_fresh: true, ..Self::of(&image, size, observation, spec)? })
+    }
+
+    /// Returns true until its snapshot has been taken.
+    pub(crate) fn lacks_snapshot(&self) -> bool {
+        self.is_fresh && self.release.other.image == NOT_TAKEN
     }
 
     /// Goes back to the previous version, or continues going back. `None` if a person has done that already.
@@ -164,6 +199,11 @@ impl Deployment {
         spec: &ClusterSpec,
         policy: &Policy,
     ) -> Result<ReleaseStart, Refusal> {
+        if self.lacks_snapshot() && observation.image(NOT_TAKEN).is_none() {
+            let image = expected_snapshot(self.snapshot.clone(), observation, spec)?;
+            let snapshots = observation.snapshots.iter().cloned().chain([image]).collect();
+            return self.check(&Observation { snapshots, ..observation.clone() }, spec, policy);
+        }
         observation.require_base(spec).and(observation.require_intake(spec))?;
         if spec.lacks_drain() {
             return Err(Refusal::NoDrainCommand);

@@ -75,6 +75,11 @@ impl OperationKind {
         [Self::DEPLOY, Self::REPLACE].contains(&self)
     }
 
+    /// Returns true for the start and the end of a pause, which can run beside any other operation.
+    pub(crate) fn is_of_pause(&self) -> bool {
+        [Self::PAUSE, Self::RESUME].contains(&self)
+    }
+
     /// Returns true if it continues what earlier operations have started.
     pub(crate) fn is_recovery(&self) -> bool {
         self.phases.is_empty()

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::operations::reboot;
+use super::operations::{pause, reboot};
 use super::plan::PlanContext;
 use super::{Change, Operation, OperationKind, Plan, PlanOptions};
 use crate::cloud::RebootMethod;
-use crate::cluster::{ClusterSpec, DropletId, Observation};
+use crate::cluster::{ClusterSpec, DropletId, Observation, Pause};
 use crate::policy::{Decision, Policy, Refusal};
 
 /// What an operation does.
@@ -17,6 +17,8 @@ pub enum Intent {
     /// Continues the removal of workers that have finished their jobs.
     RemoveIdle,
     Reboot(DropletId, RebootMethod),
+    /// Pauses autoscaling, or ends the pause.
+    Pause(Option<Pause>),
 }
 
 impl Intent {
@@ -33,6 +35,8 @@ impl Intent {
             Self::RemoveIdle => OperationKind::REMOVE_IDLE,
             Self::Reboot(_, RebootMethod::Graceful) => OperationKind::REBOOT,
             Self::Reboot(_, RebootMethod::PowerCycle) => OperationKind::POWER_CYCLE,
+            Self::Pause(Some(_)) => OperationKind::PAUSE,
+            Self::Pause(None) => OperationKind::RESUME,
         }
     }
 
@@ -48,6 +52,7 @@ impl Intent {
             Self::Change(change) => change.plan(observation, spec, policy, options),
             Self::RemoveIdle => Change::Recover.plan(observation, spec, policy, options),
             Self::Reboot(id, method) => reboot::plan(*id, *method, &PlanContext { observation, spec, policy, options }),
+            Self::Pause(until) => pause::plan(*until, &PlanContext { observation, spec, policy, options }),
         }
     }
 
@@ -65,7 +70,7 @@ impl Intent {
     pub(crate) fn droplet(&self) -> Option<DropletId> {
         match self {
             Self::Change(change) => change.droplet(),
-            Self::RemoveIdle => None,
+            Self::RemoveIdle | Self::Pause(_) => None,
             Self::Reboot(id, _) => Some(*id),
         }
     }
@@ -113,7 +118,7 @@ impl Order {
         let change = match &self.intent {
             Intent::Change(change) => Some(change.clone()),
             Intent::RemoveIdle => Some(Change::Recover),
-            Intent::Reboot(..) => None,
+            Intent::Reboot(..) | Intent::Pause(_) => None,
         };
         Some(Operation { change: change?, decision: self.decision.clone() })
     }

@@ -4,16 +4,13 @@ use std::time::Duration;
 
 use super::inventory::is_member;
 use super::proposal::{Proposal, Wanted};
-use crate::cloud::{ActionId, ActionStatus, Cloud, CloudError, NewLoadBalancer};
-use crate::cluster::{Droplet, DropletId, Health, Image, LoadBalancer, Membership, Timing, elapsed, format_duration};
+use crate::cloud::{Cloud, CloudError, NewLoadBalancer};
+use crate::cluster::{Droplet, DropletId, Health, Image, LoadBalancer, Membership, Timing, elapsed};
 use crate::observe::health;
 
 /// The shortest and the longest delay between two requests for the state of a new resource.
 const FIRST_DELAY: Duration = Duration::from_millis(250);
 const LONGEST_DELAY: Duration = Duration::from_secs(5);
-
-/// How often the progress of a snapshot is reported.
-const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The API reports health checks up to four minutes late.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(300);
@@ -59,7 +56,7 @@ pub struct Cluster {
 /// Creates what a cluster needs.
 pub struct Builder<'a, C> {
     pub(super) cloud: &'a C,
-    report: &'a dyn Fn(&str),
+    pub(super) report: &'a dyn Fn(&str),
 }
 
 impl<'a, C: Cloud> Builder<'a, C> {
@@ -136,24 +133,7 @@ impl<'a, C: Cloud> Builder<'a, C> {
             Err(error) if error.may_have_succeeded() => error,
             created => return Ok(created?),
         };
-        Ok(self.search(&error, async || self.find_load_balancer(new).await).await?)
-    }
-
-    /// Searches for the result of a request without a response, for as long as lists can be late. Otherwise it would be created twice.
-    pub(super) async fn search<T>(
-        &self,
-        error: &CloudError,
-        find: impl AsyncFn() -> Result<Option<T>, CloudError>,
-    ) -> Result<T, CloudError> {
-        self.say(&format!("{error}. Checking whether the request has succeeded"));
-        let (started_at, mut delays) = (self.cloud.clock().now(), Delays::default());
-        while elapsed(started_at, self.cloud.clock().now()) < Timing::default().longest_lag() {
-            delays.wait().await;
-            if let Some(found) = find().await? {
-                return Ok(found);
-            }
-        }
-        Err(error.clone())
+        Ok(search(self.cloud, self.report, &error, || self.find_load_balancer(new)).await?)
     }
 
     async fn find_load_balancer(&self, new: &NewLoadBalancer) -> Result<Option<LoadBalancer>, CloudError> {
@@ -191,28 +171,27 @@ impl<'a, C: Cloud> Builder<'a, C> {
         }
     }
 
-    /// Waits until a snapshot has been taken. Reports every 30 seconds how long that has taken.
-    pub(super) async fn wait_for_snapshot(&self, droplet: DropletId, action: ActionId) -> Result<(), SetupError> {
-        let started_at = self.cloud.clock().now();
-        let (mut delays, mut next_report) = (Delays::default(), REPORT_INTERVAL);
-        loop {
-            match self.cloud.action(droplet, action).await {
-                Ok(action) if action.status == ActionStatus::Completed => return Ok(()),
-                Ok(action) if action.status == ActionStatus::Errored => return Err(SetupError::SnapshotFailed),
-                Err(error) if !error.is_transient() => return Err(error.into()),
-                _ => delays.wait().await,
-            }
-            let duration = elapsed(started_at, self.cloud.clock().now());
-            if duration >= next_report {
-                self.say(&format!("Still taking the snapshot after {}", format_duration(duration)));
-                next_report = duration + REPORT_INTERVAL;
-            }
-        }
-    }
-
     pub(super) fn say(&self, progress: &str) {
         (self.report)(progress);
     }
+}
+
+/// Searches for the result of a request without a response, for as long as lists can be late. Otherwise it would be created twice.
+pub(super) async fn search<T, F: Future<Output = Result<Option<T>, CloudError>>>(
+    cloud: &impl Cloud,
+    report: &(impl Fn(&str) + ?Sized),
+    error: &CloudError,
+    find: impl Fn() -> F,
+) -> Result<T, CloudError> {
+    report(&format!("{error}. Checking whether the request has succeeded"));
+    let (started_at, mut delays) = (cloud.clock().now(), Delays::default());
+    while elapsed(started_at, cloud.clock().now()) < Timing::default().longest_lag() {
+        delays.wait().await;
+        if let Some(found) = find().await? {
+            return Ok(found);
+        }
+    }
+    Err(error.clone())
 }
 
 /// Growing delays between requests that wait for something.

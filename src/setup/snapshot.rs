@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::builder::{Builder, Delays, SetupError};
-use crate::cloud::{ActionStatus, Cloud, CloudError, DropletAction};
-use crate::cluster::{Droplet, DropletId, DropletStatus, Image, elapsed, power_on_tag};
+use super::builder::{Builder, Delays, SetupError, search};
+use crate::cloud::{ActionId, ActionStatus, Cloud, CloudError, DropletAction};
+use crate::cluster::{Droplet, DropletId, DropletStatus, Image, elapsed, format_duration, power_on_tag};
 
 /// How long DigitalOcean takes for a snapshot.
-pub const SNAPSHOT_TIME: &str = "1 to 3 minutes per GB of used disk space";
+pub const SNAPSHOT_TIME: &str = crate::scaling::SNAPSHOT_TIME;
 
 /// How long a droplet may take to shut down. After that, its power is cut.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(120);
@@ -18,18 +18,18 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a snapshot waits for another action on the droplet.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
 
-impl<C: Cloud> Builder<'_, C> {
-    /// Takes a snapshot of a droplet, or waits for the one that is being taken.
-    pub async fn take_snapshot(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
-        self.snapshot(droplet, name, true).await
-    }
+/// How often the progress of a snapshot is reported.
+const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
-    /// Takes a snapshot of a droplet as it is now, after any that is being taken.
-    pub(crate) async fn take_new_snapshot(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
-        self.snapshot(droplet, name, false).await
-    }
+/// Takes snapshots. Unlike a [`Builder`], it can move between threads.
+pub(crate) struct SnapshotTaker<'a, C, R: ?Sized> {
+    pub cloud: &'a C,
+    pub report: &'a R,
+}
 
-    async fn snapshot(&self, droplet: &Droplet, name: &str, may_reuse: bool) -> Result<Image, SetupError> {
+impl<C: Cloud, R: Fn(&str) + ?Sized> SnapshotTaker<'_, C, R> {
+    /// Takes a snapshot. Unless one that exists or is being taken may be reused, it shows the droplet as it is now.
+    pub async fn take(&self, droplet: &Droplet, name: &str, may_reuse: bool) -> Result<Image, SetupError> {
         let mut earlier = None;
         let mut started_at = self.cloud.clock().now();
         let mut delays = Delays::default();
@@ -40,7 +40,7 @@ impl<C: Cloud> Builder<'_, C> {
                     // It can have any name.
                     break (running.id, None);
                 }
-                self.say(&format!("Waiting for another snapshot of {} to finish", droplet.name));
+                (self.report)(&format!("Waiting for another snapshot of {} to finish", droplet.name));
                 match self.wait_for_snapshot(droplet.id, running.id).await {
                     Ok(()) | Err(SetupError::SnapshotFailed) => delays.wait().await,
                     Err(error) => return Err(error),
@@ -56,8 +56,8 @@ impl<C: Cloud> Builder<'_, C> {
             match self.cloud.take_snapshot(droplet.id, name).await {
                 Err(error) if error.may_have_succeeded() => {
                     let is_new = |action: &DropletAction| !before.iter().any(|known| known.id == action.id);
-                    let find = async || Ok(self.snapshot_actions(droplet.id).await?.into_iter().find(is_new));
-                    break (self.search(&error, find).await?.id, Some(name));
+                    let find = || async { Ok(self.snapshot_actions(droplet.id).await?.into_iter().find(is_new)) };
+                    break (search(self.cloud, self.report, &error, find).await?.id, Some(name));
                 }
                 // A droplet can be off before its shutdown has ended.
                 Err(error) if error.is_transient() && elapsed(started_at, self.cloud.clock().now()) < BUSY_TIMEOUT => {
@@ -66,7 +66,7 @@ impl<C: Cloud> Builder<'_, C> {
                 action => break (action?, Some(name)),
             }
         };
-        self.say(&format!(
+        (self.report)(&format!(
             "Taking a snapshot of {}. This takes {SNAPSHOT_TIME}. If it is interrupted, run the same command again",
             droplet.name
         ));
@@ -94,6 +94,45 @@ impl<C: Cloud> Builder<'_, C> {
         let mut actions = self.cloud.actions(droplet).await?;
         actions.retain(|action| action.kind == "snapshot");
         Ok(actions)
+    }
+
+    /// Waits until a snapshot has been taken. Reports every 30 seconds how long that has taken.
+    async fn wait_for_snapshot(&self, droplet: DropletId, action: ActionId) -> Result<(), SetupError> {
+        let started_at = self.cloud.clock().now();
+        let (mut delays, mut next_report) = (Delays::default(), REPORT_INTERVAL);
+        loop {
+            match self.cloud.action(droplet, action).await {
+                Ok(action) if action.status == ActionStatus::Completed => return Ok(()),
+                Ok(action) if action.status == ActionStatus::Errored => return Err(SetupError::SnapshotFailed),
+                Err(error) if !error.is_transient() => return Err(error.into()),
+                _ => delays.wait().await,
+            }
+            let duration = elapsed(started_at, self.cloud.clock().now());
+            if duration >= next_report {
+                (self.report)(&format!("Still taking the snapshot after {}", format_duration(duration)));
+                next_report = duration + REPORT_INTERVAL;
+            }
+        }
+    }
+}
+
+impl SetupError {
+    /// Says why the snapshot of a release is missing, and what to do.
+    pub(crate) fn explain_for_release(&self, name: &str) -> String {
+        let later = format!("Nothing was released. If the snapshot appears, `dropscale deploy {name}` releases it");
+        match self {
+            Self::Cloud(error) if !error.is_transient() => error.explain(),
+            Self::Cloud(error) => format!("{error}. {later}"),
+            Self::Stopped => format!("stopped. {later}"),
+            _ => "DigitalOcean could not take the snapshot. Run the command again".to_owned(),
+        }
+    }
+}
+
+impl<C: Cloud> Builder<'_, C> {
+    /// Takes a snapshot of a droplet, or waits for the one that is being taken.
+    pub async fn take_snapshot(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
+        SnapshotTaker { cloud: self.cloud, report: self.report }.take(droplet, name, true).await
     }
 
     /// Shuts a droplet down and takes a snapshot. Powers the droplet on again, whatever fails, and as soon as `stop` resolves.

@@ -51,6 +51,8 @@ pub struct Pause {
 }
 
 impl Pause {
+    pub(crate) const LONGEST: Duration = Duration::from_secs(30 * 86_400);
+
     /// Parses a tag that belongs to this clone prefix.
     #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {

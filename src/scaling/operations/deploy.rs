@@ -50,8 +50,18 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
     let (goal, effort) = (describe_goal(&rollout) + &describe_base(&rollout, base), describe_effort(&rollout));
     let text =
         format!("{goal}{}\n\n{}", effort.map(|effort| format!("\n{effort}")).unwrap_or_default(), remarks(&rollout));
-    Ok(Plan { warnings: warnings(deployment, &rollout), ..context.plan_one(change, base, text, requests) })
+    let plan = Plan { warnings: warnings(deployment, &rollout), ..context.plan_one(change, base, text, requests) };
+    if !deployment.lacks_snapshot() {
+        return Ok(plan);
+    }
+    let (name, base) = (&deployment.snapshot, &base.droplet);
+    let text =
+        format!("Take snapshot {name} of {} while it runs. That takes {SNAPSHOT_TIME}.\n{}", base.name, plan.text);
+    Ok(Plan { text, requests: vec![ApiRequest::take_snapshot(base.id, name)], ..plan })
 }
+
+/// How long DigitalOcean takes for a snapshot.
+pub const SNAPSHOT_TIME: &str = "1 to 3 minutes per GB of used disk space";
 
 const CONTINUE: &str = "Continue the running release.";
 

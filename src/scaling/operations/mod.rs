@@ -2,10 +2,11 @@
 //! of. A new kind is a file here, a variant of [`Intent`], and a key or a command that requests it.
 
 mod attach;
-mod deploy;
+pub(super) mod deploy;
 mod detach;
 mod down;
 mod limit;
+pub(super) mod pause;
 mod power_on;
 pub(super) mod reboot;
 mod recover;
@@ -169,7 +170,7 @@ impl Order {
             backoff: BackoffScope::Scaling,
         };
         match self.intent {
-            Intent::Change(Change::Up(_)) => Terms { reads: Reads::Droplets, ..usual },
+            Intent::Change(Change::Up(_)) | Intent::Pause(_) => Terms { reads: Reads::Droplets, ..usual },
             Intent::Change(Change::Deploy(_)) => Terms { is_planned: true, reads: Reads::Release, ..usual },
             Intent::Change(Change::Replace) => {
                 Terms { is_planned: true, pace: Pace::Spread, backoff: BackoffScope::Release, ..usual }
@@ -185,6 +186,7 @@ impl<C: Cloud> Run<C> {
         let change = match &self.order.intent {
             Intent::Change(change) => change,
             Intent::RemoveIdle => return self.recover().await,
+            Intent::Pause(pause) => return self.pause(*pause).await,
             // With its type erased, callers stay within the compiler's recursion limit.
             Intent::Reboot(_, method) => return self.reboot(*method).boxed().await,
         };
