@@ -3,6 +3,7 @@
 
 mod fast_path;
 mod operations;
+mod snapshot;
 
 use std::mem;
 use std::panic::resume_unwind;
@@ -27,10 +28,13 @@ use super::{
     PastMetrics, detail, event,
 };
 use crate::cloud::{Cloud, CloudError, TagSummary};
-use crate::cluster::{Bill, DropletId, INVOICE_INTERVAL, InvoiceItem, Metric, Observation, ScalingRecord, elapsed};
+use crate::cluster::{
+    Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation, ScalingRecord, elapsed,
+};
 use crate::findings::Level;
 use crate::policy::{Policy, ScalingMode};
-use crate::scaling::{OperationState, Order, Reporter};
+use crate::scaling::{Deployment, OperationState, Order, Reporter};
+use crate::setup::SetupError;
 
 /// Clusters in the background are refreshed at this multiple of the normal interval.
 const BACKGROUND_INTERVAL_FACTOR: u32 = 5;
@@ -64,6 +68,8 @@ enum ClusterJob<C> {
     FetchedDetail(DropletDetail),
     ReadScalings(Result<Vec<TagSummary>, CloudError>),
     ReadInvoice(Result<Vec<InvoiceItem>, CloudError>),
+    RanBeside(Box<OperationState>),
+    TookSnapshot(String, Result<Image, SetupError>),
 }
 
 /// The task of one cluster.
@@ -96,6 +102,8 @@ pub(super) struct ClusterTask<'a, C> {
     operation: Option<JoinHandle<OperationState>>,
     /// A confirmed operation that waits for another one.
     queued: Option<Order>,
+    /// A confirmed release whose snapshot is being taken.
+    awaiting_snapshot: Option<Deployment>,
     /// A changed configuration, which waits for the end of the operation.
     new_setup: Option<ClusterSetup>,
     reporter: Reporter,
@@ -111,6 +119,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         let (cloud, nonces, journal_writer) =
             (Arc::clone(&shared.cloud), Arc::clone(&shared.nonces), shared.journal_writer.clone());
         mark_crashed(&mut state, cloud.clock().now());
+        snapshot::forget_release(&mut state, cloud.clock().now());
         let range = state.history.range;
         let controller = Controller::new(cloud, Arc::clone(&state.spec), Arc::clone(&inbox.policy), &[], range, nonces);
         let controller = controller.with_journal(journal_writer).with_upgrade(shared.refusal.is_none());
@@ -137,6 +146,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
             samples_revision: None,
             operation: None,
             queued: state.queued.clone().map(Order::from),
+            awaiting_snapshot: None,
             new_setup: None,
             reporter: Arc::new(move |state: &OperationState| {
                 // Fails if this task has crashed.
@@ -296,6 +306,11 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
                 self.invoice.0 = invoice.ok();
                 self.update_bill();
             }
+            Ok(ClusterJob::RanBeside(operation)) => {
+                self.record_end(&operation);
+                self.refresh_soon();
+            }
+            Ok(ClusterJob::TookSnapshot(name, result)) => self.handle_snapshot(&name, result),
             // Cancelled jobs are ignored. A crashed one crashes this task, which then restarts.
             Err(error) => {
                 if let Ok(panic) = error.try_into_panic() {

@@ -239,7 +239,11 @@ impl EventKind {
             Self::OperationStarted { kind, reason, .. } => {
                 format!("{} {}: {reason}", kind.name, if kind.removes_idle() { "continues" } else { "started" })
             }
-            Self::OperationEnded { kind, outcome: Outcome::Done(text), .. } if kind.is_of_release() => text.clone(),
+            Self::OperationEnded { kind, outcome: Outcome::Done(text), .. }
+                if kind.is_of_release() || kind.is_of_pause() =>
+            {
+                text.clone()
+            }
             Self::OperationEnded { kind, outcome, .. } => {
                 let result = match outcome {
                     Outcome::Done(_) if kind.only_starts_draining() => "is waiting",

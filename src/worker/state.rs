@@ -16,7 +16,7 @@ use crate::findings::Finding;
 use crate::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::observe::Samples;
 use crate::policy::{Decision, Policy, Refusal};
-use crate::scaling::{Change, Intent, Operation, OperationState, Plan, PlanOptions};
+use crate::scaling::{Change, Deployment, Intent, Operation, OperationState, Plan, PlanOptions};
 use crate::text::clean;
 
 /// Everything that a screen shows.
@@ -133,6 +133,19 @@ impl ClusterState {
     #[must_use]
     pub fn running(&self) -> Option<&OperationState> {
         self.operation.as_deref().filter(|operation| operation.outcome.is_none())
+    }
+
+    /// Returns the confirmed release whose snapshot is being taken.
+    pub(crate) fn release_after_snapshot(&self) -> Option<&Deployment> {
+        match &self.queued.as_ref()?.change {
+            Change::Deploy(deployment) if deployment.lacks_snapshot() => Some(deployment),
+            _ => None,
+        }
+    }
+
+    /// Returns the name of that snapshot.
+    pub(crate) fn awaited_snapshot(&self) -> Option<&str> {
+        Some(&self.release_after_snapshot()?.snapshot)
     }
 
     /// Plans a change that a person may request now. Data from before the end of our last operation may still show its lock.

@@ -3,14 +3,17 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crossterm::event::KeyCode;
 use dropscale::cluster::{Metric, Nonce, Timing};
 use dropscale::scaling::{Change, Operation};
 use dropscale::simulator::{Flaw, Scenario, SharedWorld, World};
-use dropscale::worker::{ClusterSetup, Command, Handle, Setup, start};
+use dropscale::tui::{Task, fixtures};
+use dropscale::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
 use tokio::time::{Instant, sleep};
 
-use super::driver::{MINUTE, cluster};
+use super::driver::{MINUTE, OLD, cluster};
 use crate::scaling::bench::Bench;
+use crate::tui::screen::Screen;
 
 pub fn worker(bench: &Bench, auto: bool) -> Handle {
     let cluster = ClusterSetup { spec: Arc::clone(&bench.spec), policy: Arc::clone(&bench.policy), auto };
@@ -85,4 +88,48 @@ async fn a_release_fits_the_request_limits_while_scaling_goes_on() {
 #[tokio::test(start_paused = true)]
 async fn a_release_fits_the_request_limits_of_an_api_that_answers_late() {
     println!("{}", release_beside_the_service(100, 60).await);
+}
+
+/// Confirms the release of a new snapshot in the interface, and adds a clone while that is being taken.
+async fn release_new_snapshot(bench: &Bench) -> (Handle, Screen) {
+    let handle = worker(bench, false);
+    sleep(MINUTE).await;
+    let mut screen = Screen::with(AppState::clone(&handle.state.borrow()), fixtures::options(), (120, 36));
+    screen.keys("Nnew snapshot");
+    screen.press(KeyCode::Enter);
+    screen.expect("Take snapshot web-");
+    let [Task::Send(release)] = &screen.keys("y")[..] else { panic!("{}", screen.text()) };
+    handle.commands.send(release.clone()).await.unwrap();
+    handle.commands.send(Command::Run { cluster: 0, operation: Operation::requested(Change::Up(1)) }).await.unwrap();
+    sleep(MINUTE * 5).await;
+    screen.update(|state| state.clusters.clone_from(&handle.state.borrow().clusters));
+    screen.expect("Taking snapshot web-");
+    assert_eq!(bench.versions(), [OLD; 2]);
+    (handle, screen)
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_interface_takes_a_snapshot_while_it_goes_on_scaling_and_then_releases_it() {
+    let bench = cluster(1, "snapshot.time = '10m'");
+    let (handle, _) = release_new_snapshot(&bench).await;
+    sleep(MINUTE * 40).await;
+    let versions = bench.versions();
+    assert!(versions.len() == 2 && versions.iter().all(|version| version.starts_with("web-20")), "{versions:?}");
+    assert_eq!(handle.state.borrow().clusters[0].queued, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_that_waits_for_its_snapshot_ends_with_a_word_if_it_is_taken_back_or_the_configuration_changes() {
+    for is_taken_back in [true, false] {
+        let bench = cluster(1, "snapshot.time = '10m'");
+        let (handle, mut screen) = release_new_snapshot(&bench).await;
+        let setup = ClusterSetup { spec: Arc::clone(&bench.spec), policy: Arc::clone(&bench.policy), auto: false };
+        let [Task::Send(take_back)] = &screen.keys("t")[..] else { panic!("{}", screen.text()) };
+        let command = if is_taken_back { take_back.clone() } else { Command::Configure { cluster: 0, setup } };
+        handle.commands.send(command).await.unwrap();
+        sleep(MINUTE * 40).await;
+        assert_eq!(bench.versions(), [OLD; 2]);
+        let state = handle.state.borrow().clusters[0].clone();
+        assert!(state.queued.is_none() && state.events.iter().any(|it| it.text().ends_with("no longer released")));
+    }
 }

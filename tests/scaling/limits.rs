@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cloud::Clock;
-use dropscale::cluster::TemporaryLimits;
+use dropscale::cluster::{Pause, TemporaryLimits};
 use dropscale::findings::Finding;
-use dropscale::scaling::{Change, Operation, Outcome, Refusal};
+use dropscale::scaling::{Change, Intent, Operation, Order, Outcome, Refusal};
 use dropscale::simulator::World;
 use tokio::time::sleep;
 
@@ -98,5 +98,18 @@ async fn the_service_scales_up_soon_after_the_account_has_room_again() {
         bench.world.with(make_room);
         sleep(Duration::from_secs(180)).await;
         assert_eq!((bench.count(), bench.creates()), (3, 1));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_replaces_the_previous_one_and_can_be_ended() {
+    let (bench, hour) = (Bench::new(""), Duration::from_secs(3600));
+    let start = jiff::Timestamp::from_second(bench.clock.now().as_second()).unwrap();
+    for until in [Some(hour * 2), Some(hour), None] {
+        let (cloud, pause) = (bench.cloud(1), until.map(|time| Pause { until: start + time }));
+        let order = Order::requested(Intent::Pause(pause));
+        let operation = Box::pin(bench.scaler(&cloud).run_order(bench.observer(&cloud), order, Arc::new(|_| {}))).await;
+        assert!(operation.outcome.as_ref().is_some_and(Outcome::is_done), "{operation:?}");
+        assert_eq!(bench.look().await.pauses, Vec::from_iter(pause));
     }
 }

@@ -30,10 +30,7 @@ async fn details_are_fetched_for_the_inspected_droplet() {
     stage.send(Command::Inspect { cluster: 0, droplet: Some(other) }).await;
     let failed = stage.until("tried", |c| c.detail.as_ref().is_some_and(|d| d.droplet == other)).await;
     let problems = &failed.detail.unwrap().problems;
-    assert!(
-        problems.len() == 1 && problems[0].starts_with("Cannot read cached memory, disk size … "),
-        "{problems:?}"
-    );
+    assert!(problems.len() == 1 && problems[0].starts_with("Cannot read cached memory, disk size … "), "{problems:?}");
 }
 
 #[tokio::test(start_paused = true)]

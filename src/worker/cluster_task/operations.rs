@@ -5,22 +5,34 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use tokio::task::JoinError;
 
-use super::ClusterTask;
+use super::{ClusterJob, ClusterTask};
 use crate::cloud::Cloud;
 use crate::next::{Goal, Next, Obstacle, allows_next};
 use crate::policy::Refusal;
-use crate::scaling::{OperationKind, OperationState, Order, Outcome};
+use crate::scaling::{Change, Intent, Operation, OperationKind, OperationState, Order, Outcome};
 use crate::worker::{ClusterState, Evaluation, EventKind};
 
 impl<C: Cloud> ClusterTask<'_, C> {
     /// Runs an operation that the user has confirmed. Finishes an interrupted operation first.
     pub(super) fn run_requested(&mut self, order: Order) {
+        if order.kind().is_of_pause() && self.shared.refusal.is_none() {
+            return self.run_beside(order);
+        }
         let is_deployment = order.kind() == OperationKind::DEPLOY;
+        if let Intent::Change(Change::Deploy(deployment)) = &order.intent
+            && deployment.lacks_snapshot()
+            && self.shared.refusal.is_none()
+        {
+            return self.request_snapshot(deployment.clone());
+        }
         // Autoscaling would often be in the way of a release, so that waits.
         let is_refused = self.operation.is_some() && !(is_deployment && self.queued.is_none());
         let running = || is_refused.then_some(Refusal::InFlight { host: None, lock_expires_in: None });
         if let Some(refusal) = self.shared.refusal.clone().or_else(running) {
             return self.log_refusal(&order, refusal);
+        }
+        if is_deployment {
+            self.cancel_snapshot();
         }
         self.inbox.has_requested_release |= is_deployment;
         if self.operation.is_some() || (is_deployment && self.is_locked_by_others()) {
@@ -33,6 +45,14 @@ impl<C: Cloud> ClusterTask<'_, C> {
         }
     }
 
+    /// Runs what needs no lock. It does not become the last operation, whose droplets are looked after without autoscaling, too.
+    fn run_beside(&mut self, order: Order) {
+        let (runner, shared) = (self.runner.fork(), Arc::clone(&self.shared));
+        self.jobs.spawn(async move {
+            ClusterJob::RanBeside(Box::new(runner.run(order, Arc::new(|_| {}), shared.stopped.cancelled()).await))
+        });
+    }
+
     fn recovery_before(&self, order: &Order) -> Option<Order> {
         match self.state.next(&Goal::Request(order.clone()))? {
             Next::Do(first) if first.order != *order => Some(first.order),
@@ -41,13 +61,18 @@ impl<C: Cloud> ClusterTask<'_, C> {
     }
 
     fn queue(&mut self, order: Order) {
-        (self.state.queued, self.needs_publish) = (order.operation(), true);
         self.queued = Some(order);
+        self.publish_queue();
     }
 
     fn take_queued(&mut self) -> Option<Order> {
-        self.state.queued = None;
-        self.queued.take()
+        self.queued.take().inspect(|_| self.publish_queue())
+    }
+
+    pub(super) fn publish_queue(&mut self) {
+        let release = || Some(Operation::requested(Change::Deploy(self.awaiting_snapshot.clone()?)));
+        (self.state.queued, self.needs_publish) =
+            (self.queued.as_ref().and_then(Order::operation).or_else(release), true);
     }
 
     fn is_locked_by_others(&self) -> bool {
@@ -120,7 +145,7 @@ impl<C: Cloud> ClusterTask<'_, C> {
     }
 
     /// Counts and logs an operation that has ended. The two parts of a worker's removal are one.
-    fn record_end(&mut self, operation: &OperationState) {
+    pub(super) fn record_end(&mut self, operation: &OperationState) {
         let Some(outcome) = operation.outcome.clone() else { return };
         let is_counted = match outcome {
             Outcome::Done(_) => !operation.kind.removes_idle(),
