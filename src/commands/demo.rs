@@ -31,10 +31,9 @@ pub struct DemoArgs {
     pub seed: u64,
 }
 
-/// The history that is shown. The load of the demo changes every minute or two.
-const RANGE: Duration = Duration::from_secs(15 * 60);
-
-const WATCHED_RANGE: Duration = Duration::from_secs(3600);
+/// The history that is shown of a cloud that boots in seconds, and of the others.
+const FAST_RANGE: Duration = Duration::from_secs(5 * 60);
+const RANGE: Duration = Duration::from_secs(3600);
 
 const CONFIG: &str = include_str!("../../assets/demo.toml");
 
@@ -49,7 +48,7 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
     let mut options = ClientOptions::new(address(port)?, token(&scenario));
     options.minute_limit = if scenario.limits.minute == 0 { u32::MAX } else { scenario.limits.minute };
     let client = Client::new(options)?;
-    let range = if scenario.watched { WATCHED_RANGE } else { RANGE };
+    let range = if scenario.watched || is_slow(&scenario) { RANGE } else { FAST_RANGE };
     let (demo, commands) = mpsc::channel(16);
     runtime.spawn(handle_commands(world.clone(), commands));
     let cluster = cluster(&scenario)?;
@@ -87,11 +86,16 @@ fn token(scenario: &Scenario) -> SecretString {
     scenario.account.token.clone().unwrap_or_else(|| "simulated".to_owned()).into()
 }
 
+/// Returns true if it has DigitalOcean's speed.
+fn is_slow(scenario: &Scenario) -> bool {
+    scenario.metrics.step >= Timing::default().metrics_step
+}
+
 /// The demo's cluster, with the names and the speed of the scenario.
 fn cluster(scenario: &Scenario) -> Result<ClusterSetup, Failure> {
     let config = config::parse_str(CONFIG, "demo.toml")?;
     let cluster = config.cluster();
-    let is_slow = scenario.metrics.step >= Timing::default().metrics_step;
+    let is_slow = is_slow(scenario);
     let timing = if is_slow { Timing::default() } else { cluster.spec.timing.clone() };
     let spec = ClusterSpec { timing, ..scenario.cluster_spec() };
     let mut policy = (*cluster.policy).clone();

@@ -1,9 +1,9 @@
-//! The moving picture of the README: the demo's scenario and configuration, run by the real worker in virtual time.
+//! The moving picture of the README: the first minute of the demo's scenario and configuration, run by the real worker in virtual time.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::cluster::{ClusterSpec, Nonce};
+use dropscale::cluster::{ClusterSpec, Metric, Nonce};
 use dropscale::config::parse_str;
 use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock};
 use dropscale::tui::{App, Options, fixtures};
@@ -15,13 +15,13 @@ use ratatui::buffer::Buffer;
 use super::project;
 use super::svg::{BACKGROUNDS, moving};
 
-const FRAMES: usize = 32;
-const TIME_BETWEEN_FRAMES: Duration = Duration::from_secs(6);
-const FRAME_SHOWN_FOR: Duration = Duration::from_millis(750);
-const RANGE: Duration = Duration::from_secs(15 * 60);
+const FRAMES: usize = 30;
+const TIME_BETWEEN_FRAMES: Duration = Duration::from_secs(2);
+const FRAME_SHOWN_FOR: Duration = Duration::from_millis(700);
+const RANGE: Duration = Duration::from_secs(5 * 60);
 
-/// Returns the screens, each with the number of droplets.
-async fn record() -> Vec<(Buffer, usize)> {
+/// Returns the screens, each with the requests per second and the number of serving droplets.
+async fn record() -> Vec<(Buffer, (f64, usize))> {
     let scenario = Scenario::named("shop").unwrap();
     let clock = Arc::new(TokioClock::starting_at(fixtures::now()));
     let world = SharedWorld::new(&scenario, 1, clock.clone()).unwrap();
@@ -37,19 +37,22 @@ async fn record() -> Vec<(Buffer, usize)> {
     for _ in 0..FRAMES {
         tokio::time::sleep(TIME_BETWEEN_FRAMES).await;
         let state = Arc::clone(&worker.state.borrow());
-        let count = state.clusters[0].observation.as_ref().unwrap().members.len();
+        let count = state.clusters[0].observation.as_ref().unwrap().serving().count();
+        let requests = state.clusters[0].history.cluster[&Metric::Requests].last().unwrap().value * count as f64;
         let Ok(_) = terminal.draw(|frame| App::new(state, options.clone()).draw(frame));
-        frames.push((terminal.backend().buffer().clone(), count));
+        frames.push((terminal.backend().buffer().clone(), (requests, count)));
     }
     frames
 }
 
 /// Two runs differ in details, so the files are only written on request.
 #[tokio::test(start_paused = true)]
-async fn the_cluster_of_the_demo_grows_and_shrinks() {
-    let (frames, counts): (Vec<Buffer>, Vec<usize>) = record().await.into_iter().unzip();
-    let most = counts.iter().max().unwrap();
-    assert!(*most > counts[0] && *most > counts[FRAMES - 1], "{counts:?}");
+async fn in_its_first_minute_the_cluster_of_the_demo_follows_the_traffic_up_and_down() {
+    let (frames, values): (Vec<Buffer>, Vec<(f64, usize)>) = record().await.into_iter().unzip();
+    let (first, last) = (values[0], values[FRAMES - 1]);
+    let (requests, count) = values.iter().fold(first, |most, it| (most.0.max(it.0), most.1.max(it.1)));
+    assert!(requests > first.0 * 1.3 && requests > last.0 * 1.5, "{values:?}");
+    assert!(count >= first.1 + 2 && count >= last.1 + 2, "{values:?}");
     if std::env::var_os("DROPSCALE_RECORD_DEMO").is_some() {
         for page in &BACKGROUNDS {
             let path = project(&format!("assets/screenshots/demo-{}.svg", page.name));
