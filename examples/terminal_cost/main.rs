@@ -26,6 +26,9 @@ struct Arguments {
     /// How often each program is started to measure its startup time
     #[arg(long, default_value_t = 11)]
     starts: usize,
+    /// Characters to type after the start
+    #[arg(long, default_value = "", value_name = "TEXT")]
+    first_keys: String,
     /// Seconds to wait after the start
     #[arg(long, default_value_t = 10)]
     settle: u64,
@@ -45,6 +48,7 @@ fn main() -> ExitCode {
     let plan = Plan {
         size: arguments.size,
         starts: arguments.starts,
+        first_keys: arguments.first_keys.into_bytes(),
         settle: Duration::from_secs(arguments.settle),
         idle: Duration::from_secs(arguments.idle),
         presses: arguments.presses,

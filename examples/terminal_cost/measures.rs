@@ -19,6 +19,7 @@ const IDLE: Duration = Duration::from_millis(20);
 pub struct Plan {
     pub size: Size,
     pub starts: usize,
+    pub first_keys: Vec<u8>,
     pub settle: Duration,
     pub idle: Duration,
     pub presses: usize,
@@ -79,6 +80,7 @@ pub fn measure(command: &str, plan: &Plan) -> io::Result<Figures> {
     }
     let mut program = Program::start(command, plan.size)?;
     starts.push(first_frame(&mut program, plan.size)?);
+    program.press(&plan.first_keys)?;
     program.until(Instant::now() + plan.settle)?;
     let idle = measure_idle(&mut program, plan.idle)?;
     let responses = measure_responses(&mut program, plan)?;
