@@ -87,6 +87,10 @@ impl Keymap {
         &self.bindings[..table::BINDINGS.len()]
     }
 
+    pub(crate) fn is_of_demo(&self, action: KeyAction) -> bool {
+        self.bindings.iter().any(|binding| binding.action == action && binding.is_demo())
+    }
+
     /// Returns the action of a key in this context.
     #[must_use]
     pub fn action(&self, context: KeyContext, demo: bool, event: &KeyEvent) -> Option<KeyAction> {

@@ -136,7 +136,7 @@ pub(super) const BINDINGS: &[Binding] = &[
     bind("outage", KeyAction::ToggleOutage, &[ch('!')], SIMULATION, "Start or end an outage of the API"),
     bind("good_release", KeyAction::Release { works: true }, &[ch('v')], SIMULATION, "Release a version that works"),
     bind("bad_release", KeyAction::Release { works: false }, &[ch('V')], SIMULATION, "Release a version with errors"),
-    bind("palette", KeyAction::Palette, &[ch(':')], PROGRAM, "Find a command"),
+    bind("palette", KeyAction::Palette, &[ch(':')], PROGRAM, "Find or type a command"),
     bind("help", KeyAction::Help, &[ch('?')], PROGRAM, "Show this help"),
     bind("refresh", KeyAction::Refresh, &[ch('r')], PROGRAM, "Refresh the data"),
     bind("quit", KeyAction::Quit, &[ch('q')], PROGRAM, "Quit"),

@@ -11,7 +11,7 @@ use super::tab::Tab;
 use super::view::{Context, Target};
 use super::widgets::live::live_status;
 use crate::cluster::GroupId;
-use crate::keymap::KeyContext;
+use crate::keymap::{KeyAction, KeyContext};
 use crate::worker::ConnectionState;
 
 /// The columns of a name at most.
@@ -34,15 +34,16 @@ enum TabForm {
     Hidden,
 }
 
-/// Draws the header. It always shows the latest state, even if the display is paused.
-pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, place: &Place) {
+/// Draws the header. It always shows the latest state, even if the display is paused. Returns true if the tabs have their keys.
+pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, place: &Place) -> bool {
     let (cluster, mut mode) = (describe_cluster(context), describe_mode(context));
     let room = usize::from(area.width).saturating_sub(cluster.width() + mode.width());
     let width = |tabs: &[(Tab, Line)]| tabs.iter().map(|(_, line)| line.width()).sum::<usize>();
-    let forms = [TabForm::Spaced, TabForm::Tight, TabForm::WithoutKeys].map(|form| tabs(context, place, form));
-    let tabs = forms.into_iter().find(|it| width(it) <= room).unwrap_or_else(|| tabs(context, place, TabForm::Hidden));
+    let mut forms = [TabForm::Spaced, TabForm::Tight, TabForm::WithoutKeys].into_iter();
+    let form = forms.find(|form| width(&tabs(context, place, *form)) <= room).unwrap_or(TabForm::Hidden);
+    let tabs = tabs(context, place, form);
     let mut room = room.saturating_sub(width(&tabs) + 1);
-    for extra in extras(context) {
+    for extra in extras(context, room) {
         let Some(left) = room.checked_sub(extra.width()) else { break };
         mode.spans.insert(0, extra);
         room = left;
@@ -56,6 +57,7 @@ pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, place: &Pla
         context.target(used, tab.map_or(Target::Nothing, Target::Tab));
         rest = Rect { x: used.right(), width: rest.width - used.width, ..rest };
     }
+    matches!(form, TabForm::Spaced | TabForm::Tight)
 }
 
 fn columns(line: &Line) -> u16 {
@@ -75,7 +77,10 @@ fn tabs(context: &Context, place: &Place, form: TabForm) -> Vec<(Tab, Line<'stat
         let spans = if *tab == place.tab {
             let detail = place.detail.as_ref().map(|detail| format!(" › {}", fit_name(detail, MAX_NAME)));
             let title = Span::styled(format!(" {}{} ", tab.title(), detail.unwrap_or_default()), theme.selected).bold();
-            vec![format!("{gap:1}").into(), title]
+            let key = |action| Span::styled(context.key(KeyContext::Page, action), theme.label);
+            let [before, after] = [KeyAction::PreviousTab, KeyAction::NextTab]
+                .map(|it| if form == TabForm::Hidden { key(it) } else { Span::default() });
+            vec![format!("{gap:1}").into(), before, title, after]
         } else if form == TabForm::Hidden {
             return None;
         } else {
@@ -141,10 +146,13 @@ fn describe_mode(context: &Context) -> Line<'static> {
 }
 
 /// Returns what is shown if there is room, the most important first.
-fn extras(context: &Context) -> impl Iterator<Item = Span<'static>> {
+fn extras(context: &Context, room: usize) -> impl Iterator<Item = Span<'static>> {
     let theme = context.theme();
-    let demo = context.state.demo.then(|| badge(" DEMO ", theme.capacity));
-    let cost = context.cluster.observation.as_ref().map(|seen| format!(" droplets {}/mo ", monthly(&seen.cost())));
+    let demo = context.state.demo.then(|| badge(if room < 6 { "DEMO" } else { " DEMO " }, theme.capacity));
+    // The page of the account starts with its price.
+    let is_account = context.cluster.group.as_ref().is_some_and(|group| group.id == GroupId::Account);
+    let seen = context.cluster.observation.as_ref().filter(|_| !is_account);
+    let cost = seen.map(|seen| format!(" droplets {}/mo ", monthly(&seen.cost())));
     let live = live_status(context).filter(|_| !context.is_paused);
     demo.into_iter().chain(live).chain(cost.map(|cost| Span::styled(cost, theme.label)))
 }

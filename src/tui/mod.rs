@@ -6,6 +6,7 @@
 //! once and always restores the terminal.
 
 mod app;
+mod command;
 mod demo;
 mod event_loop;
 mod export;

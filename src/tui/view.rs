@@ -9,6 +9,7 @@ use ratatui::Frame;
 use ratatui::layout::{Position, Rect};
 use tui_input::InputRequest;
 
+use super::command::adapt_advice;
 use super::export::Records;
 use super::live::Live;
 use super::live_feed::LiveRequest;
@@ -21,7 +22,6 @@ use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::logs::LogBatch;
 use crate::scaling::Order;
-use crate::text::add_flags;
 use crate::worker::{AppState, ClusterState, Command, cluster_flag};
 
 /// A page or an overlay.
@@ -63,6 +63,11 @@ pub trait View {
     /// The selected droplet.
     fn droplet(&self) -> Option<DropletId> {
         None
+    }
+
+    /// The droplet that the next tab selects, also if it is hidden here.
+    fn selection(&self) -> Option<DropletId> {
+        self.droplet()
     }
 
     /// The droplets on the screen.
@@ -151,10 +156,10 @@ impl<'a> Context<'a> {
         self.targets.borrow_mut().add(area, target);
     }
 
-    /// Adds to the commands in a message the flags that they need to reach this cluster.
+    /// Replaces the commands in a message by what works here.
     #[must_use]
     pub fn complete(&self, message: &str) -> String {
-        add_flags(message, &self.command_flags())
+        adapt_advice(message, self)
     }
 
     /// Returns the flags that a command in the shell needs to reach this cluster.
@@ -241,6 +246,8 @@ pub enum Effect {
     Open(Box<dyn View>),
     /// Shows a tab, and logs in to the droplets if it needs that.
     OpenTab(Tab),
+    /// Ends the pause of the display, since a confirmation must show the present.
+    Unpause,
     /// Returns to the first page.
     Home,
     /// Opens the log page, or changes what it shows.

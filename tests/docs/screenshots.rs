@@ -27,7 +27,7 @@ fn the_screenshots_show_the_current_interface() {
 fn pictures() -> Vec<(String, String)> {
     let scaling_up = || Fixture::new(4).load(0.9).scaling_up();
     let scenes = [
-        ("dashboard", scaling_up(), None, (120, 36)),
+        ("overview", scaling_up(), None, (120, 36)),
         ("chart", Fixture::new(4).load(0.9), Some('c'), (120, 30)),
         ("live", Fixture::new(6), Some('p'), (120, 36)),
         ("confirm", Fixture::new(4).load(0.6), Some('u'), (120, 30)),

@@ -33,6 +33,7 @@ impl App {
         } else {
             Page::new(Tab::Overview, Box::new(Overview::new(droplet)))
         }];
+        self.previous_tab = self.tab();
     }
 
     /// Call this before another cluster is selected.

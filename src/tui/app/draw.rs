@@ -31,23 +31,28 @@ impl App {
 
     /// Returns the keys of the page between those that every page has.
     pub(super) fn page_hints(&self) -> Vec<Hint> {
-        const LAST: [Hint; 3] =
-            [(KeyAction::PreviousTab, ""), (KeyAction::NextTab, "tabs"), (KeyAction::Palette, "command")];
+        const TABS: [Hint; 2] = [(KeyAction::PreviousTab, ""), (KeyAction::NextTab, "tabs")];
+        let has_tabs = self.place().tabs.len() > 1;
+        let last = TABS.into_iter().filter(|_| has_tabs).chain([(KeyAction::Palette, "command")]);
         let back = self.way_back().map(|(label, _)| (KeyAction::Back, label));
         back.into_iter()
             .chain(self.page().into_iter().flat_map(|page| page.view.hints(&self.context())))
-            .chain(LAST)
+            .chain(last)
             .collect()
     }
 
     fn draw_views(&mut self, frame: &mut Frame, area: Rect) {
         let rows = [Constraint::Length(1), Constraint::Fill(1), Constraint::Length(1)];
         let [header, body, footer] = Layout::vertical(rows).areas(area);
-        let (last, place, hints) = (self.pages.len() - 1, self.place(), self.page_hints());
+        let (last, place, mut hints) = (self.pages.len() - 1, self.place(), self.page_hints());
         let Page { view, filter, .. } = &mut self.pages[last];
         let context = self.shared.context(filter);
         let latest = Context { state: &self.latest, cluster: self.latest.cluster(context.settings.cluster), ..context };
-        draw_header(frame, header, &latest, &place);
+        if !draw_header(frame, header, &latest, &place) {
+            hints.sort_by_key(|(action, _)| {
+                !matches!(action, KeyAction::Back | KeyAction::PreviousTab | KeyAction::NextTab)
+            });
+        }
         view.draw(frame, body, &context);
         let (keys, hints): (KeyContext, Vec<Hint>) = match &mut self.overlay {
             Some(overlay) => {

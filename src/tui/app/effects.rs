@@ -12,6 +12,7 @@ impl App {
             match effect {
                 Effect::Open(view) => self.pages.push(Page::new(self.tab(), view)),
                 Effect::OpenTab(tab) => self.open_tab(tab),
+                Effect::Unpause => self.unpause(),
                 Effect::Home => self.go_home(),
                 Effect::ShowLogs(scope) => self.show_logs(scope),
                 Effect::Show(view) => self.overlay = Some(view),

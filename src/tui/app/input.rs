@@ -8,6 +8,7 @@ use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::text::clean;
 use crate::tui::overlays::edit_request;
+use crate::tui::tab::Tab;
 use crate::tui::view::{Target, Task};
 
 impl App {
@@ -61,12 +62,12 @@ impl App {
 
     /// Does what a key does.
     pub(in crate::tui) fn press(&mut self, action: KeyAction) {
-        if self.overlay.is_none() && action.needs_configuration() && self.context().cluster.group.is_some() {
+        let is_watched = self.context().cluster.group.is_some() && self.tab() != Tab::Clusters;
+        if self.overlay.is_none() && action.needs_configuration() && is_watched {
             return self.offer_init();
         }
-        if self.shared.is_paused && action.needs_confirmation() {
-            self.set_paused(false);
-            self.toast(Level::Info, "The display is no longer paused");
+        if action.needs_confirmation() {
+            self.unpause();
         }
         if action == KeyAction::Refresh && (self.reads_logs || self.shared.live.is_some()) {
             self.tasks.push(Task::RetryLogins);
@@ -76,6 +77,13 @@ impl App {
         let effects = view.handle_key(action, &context).unwrap_or_else(|| self.default_effects(action));
         self.apply(effects);
         self.last_action = on_page;
+    }
+
+    pub(super) fn unpause(&mut self) {
+        if self.shared.is_paused {
+            self.set_paused(false);
+            self.toast(Level::Info, "The display is no longer paused");
+        }
     }
 
     /// Handles a click on something that the view in front has drawn.

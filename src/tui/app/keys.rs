@@ -42,6 +42,7 @@ impl App {
                 vec![Command::Refresh { cluster }.into(), Effect::Show(Box::new(SnapshotList::new(&context)))]
             }
             KeyAction::Back => self.way_back().map(|(_, effects)| effects).unwrap_or_default(),
+            KeyAction::Account if self.tab() == Tab::Clusters => vec![Effect::OpenTab(Tab::Account)],
             KeyAction::Account => self.toggle_account(),
             KeyAction::Page("clusters") | KeyAction::NextCluster | KeyAction::PreviousCluster if count == 0 => {
                 vec![Effect::Toast(Level::Info, "No cluster is configured".to_owned())]
@@ -65,7 +66,7 @@ impl App {
             },
             KeyAction::Ssh => vec![open_ssh(&context, page.view.droplet())],
             KeyAction::OnlyErrors | KeyAction::LogDroplet => {
-                vec![Effect::OpenTab(Tab::Logs), Effect::Press(action)]
+                vec![Effect::Press(KeyAction::Logs), Effect::Press(action)]
             }
             KeyAction::Refresh => {
                 vec![Command::Refresh { cluster }.into(), Effect::Toast(Level::Info, "Refreshing …".to_owned())]
@@ -80,7 +81,7 @@ impl App {
             KeyAction::PreviousCluster => vec![Effect::SelectCluster((cluster.min(count) + count - 1) % count)],
             KeyAction::Cluster(index) if index < count => vec![Effect::SelectCluster(index)],
             KeyAction::Palette => vec![Effect::Show(Box::new(palette(&context)))],
-            KeyAction::Help => vec![Effect::Show(Box::<Help>::default())],
+            KeyAction::Help => vec![Effect::Show(Box::new(Help::new(self.page_hints())))],
             KeyAction::Quit if self.stops_something() => vec![Effect::Show(Box::new(Confirm::new(Question::Quit)))],
             KeyAction::Quit => vec![Task::Quit.into()],
             action => {
@@ -92,7 +93,12 @@ impl App {
 
     /// Returns true if an operation or autoscaling stops with the program.
     pub(super) fn stops_something(&self) -> bool {
-        !self.latest.demo && self.latest.clusters.iter().any(|cluster| cluster.is_operating() || cluster.auto)
+        !self.latest.demo
+            && self
+                .latest
+                .clusters
+                .iter()
+                .any(|cluster| cluster.is_operating() || cluster.auto || cluster.awaited_snapshot().is_some())
     }
 }
 

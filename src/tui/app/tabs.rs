@@ -36,7 +36,7 @@ impl App {
     }
 
     fn selected_droplet(&self) -> Option<DropletId> {
-        self.pages.iter().rev().find_map(|page| page.view.droplet())
+        self.pages.iter().rev().find_map(|page| page.view.selection())
     }
 
     /// Closes everything but the first page, which takes over the selection. Then opens this view.

@@ -30,7 +30,8 @@ impl App {
                     continue;
                 }
                 let prefix = if is_here { String::new() } else { format!("{}: ", cluster.spec.name) };
-                self.toast(event.level(), format!("{prefix}{}", event.text()));
+                let text = if is_here { self.context().complete(&event.text()) } else { event.text() };
+                self.toast(event.level(), format!("{prefix}{text}"));
             }
         }
     }

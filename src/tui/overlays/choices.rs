@@ -3,47 +3,14 @@
 use super::{List, ListEntry};
 use crate::column::Column;
 use crate::findings::Level;
-use crate::keymap::KeyContext;
 use crate::text::capitalize;
 use crate::tui::export::Records;
-use crate::tui::view::{Context, Effect, Settings, Task};
+use crate::tui::view::{Context, Effect, Task};
 
 /// The most bytes that are copied. Terminals ignore or cut off much longer texts.
 const MAX_COPIED_BYTES: usize = 8 * 1024;
 
-/// Returns every command, with its key.
-#[must_use]
-pub fn palette(context: &Context) -> List {
-    let keymap = &context.options.keymap;
-    let is_command = |binding: &&crate::keymap::Binding| {
-        let is_here = binding.contexts.contains(&KeyContext::Page) && (context.state.demo || !binding.is_demo());
-        is_here && !binding.action.is_navigation() && binding.name != "cluster" && binding.name != "palette"
-    };
-    let mut entries: Vec<ListEntry> = keymap
-        .bindings()
-        .iter()
-        .filter(is_command)
-        .map(|binding| {
-            let action = binding.action;
-            let detail = format!("{}  {}", binding.name, keymap.keys(binding));
-            ListEntry::new(binding.description, detail, move || vec![Effect::Press(action)])
-        })
-        .collect();
-    entries.extend(Settings::RANGES.map(|(name, range)| {
-        ListEntry::new(format!("Show the last {name}"), format!("range {name}"), move || vec![Effect::SetRange(range)])
-    }));
-    entries.extend(sortable().map(|column| {
-        let label = format!("Sort by {}", column.describe());
-        ListEntry::new(label, format!("sort {}", column.key()), move || vec![Effect::Sort(column)])
-    }));
-    entries.extend(context.state.clusters.iter().enumerate().map(|(index, cluster)| {
-        let label = format!("Go to the cluster {}", cluster.spec.name);
-        ListEntry::new(label, format!("cluster {}", index + 1), move || vec![Effect::SelectCluster(index)])
-    }));
-    List::new("Commands", entries).with_filter()
-}
-
-fn sortable() -> impl Iterator<Item = Column> {
+pub fn sortable() -> impl Iterator<Item = Column> {
     std::iter::once(Column::Name).chain(Column::all())
 }
 

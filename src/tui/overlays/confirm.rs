@@ -14,7 +14,7 @@ use crate::cluster::{DropletId, plural};
 use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::policy::{Refusal, ScalingAction};
-use crate::scaling::{Change, Intent, OperationKind, Order, Plan, PlannedDroplets, Selection};
+use crate::scaling::{Change, Intent, OperationKind, Order, Plan, PlannedDroplets, Selection, change_to_count};
 use crate::text::{add_flags, capitalize};
 use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
 use crate::tui::widgets::{RunningOperation, boxed_panel, overlay_area, scrollbar, scrolled_text, wrap};
@@ -30,6 +30,8 @@ const WIDTH: u16 = 76;
 pub enum Question {
     /// Run this operation?
     Operate(Intent),
+    /// Change to this many droplets? What that takes can change while the dialog is open.
+    Scale(usize),
     /// Run it although it interrupts jobs? This follows the first question.
     InterruptJobs(Intent),
     /// Turn autoscaling on?
@@ -113,6 +115,7 @@ impl Confirm {
     fn describe_effect(&self, context: &Context) -> Dialog {
         let dialog = match &self.question {
             Question::Operate(intent) => explain_operation(context, intent, self.is_chosen),
+            Question::Scale(count) => explain_scaling(context, *count),
             Question::InterruptJobs(intent) => interrupt_jobs(context, intent),
             Question::Auto => turn_on_auto(context),
             Question::Quit => return quit(context),
@@ -257,8 +260,8 @@ impl Confirm {
 
 /// Plans an operation, or explains why that is impossible at the moment.
 fn plan(context: &Context, intent: &Intent) -> Result<Plan, String> {
-    // A release waits for its turn.
-    if context.cluster.is_operating() && !intent.kind().is_of_release() {
+    // A release waits for its turn, and a pause needs none.
+    if context.cluster.is_operating() && !intent.kind().is_of_release() && !intent.kind().is_of_pause() {
         let time = RunningOperation::find(context).map(|running| format!(" ({})", running.time(context)));
         return Err(format!(
             "An operation is running{}. As soon as it has finished, you can confirm here.",
@@ -280,7 +283,7 @@ fn warnings(context: &Context, plan: &[String], kind: &OperationKind) -> Vec<Str
     let undone = (context.cluster.auto && kind.is_scaling && opposed.is_none())
         .then(|| "autoscaling is on and will undo this if the metrics ask for it".to_owned());
     let all = opposed.into_iter().chain(undone).chain(plan.iter().cloned()).chain(stale);
-    all.map(|warning| capitalize(&warning)).collect()
+    all.map(|warning| context.complete(&capitalize(&warning))).collect()
 }
 
 fn describe_request(request: &ApiRequest) -> String {
@@ -300,12 +303,24 @@ fn explain_operation(context: &Context, intent: &Intent, is_chosen: bool) -> Dia
     let next = intent.question_about_jobs(&context.cluster.spec).map(|_| Question::InterruptJobs(intent.clone()));
     Dialog {
         title: format!("{}?", kind.title),
-        text: text.to_owned(),
+        text: context.complete(text),
         remarks: add_flags(remarks, &context.command_flags()),
         warnings: warnings(context, &plan.warnings, kind),
         requests: plan.requests.iter().map(describe_request).collect(),
         button: Some(kind.button),
         effect: ConfirmedEffect { tasks: Vec::new(), order, next, droplets: Some(plan.droplets) },
+    }
+}
+
+fn explain_scaling(context: &Context, count: usize) -> Dialog {
+    let cluster = context.cluster;
+    match cluster.observation.as_ref().and_then(|seen| change_to_count(seen, &cluster.spec, count)) {
+        Some(change) => explain_operation(context, &change.into(), false),
+        None => Dialog {
+            title: "Scale".to_owned(),
+            text: format!("The cluster has {} already.", plural(count, "droplet")),
+            ..Dialog::default()
+        },
     }
 }
 
@@ -341,6 +356,9 @@ fn turn_on_auto(context: &Context) -> Dialog {
 fn quit(context: &Context) -> Dialog {
     let mut lines = Vec::new();
     for cluster in &context.state.clusters {
+        lines.extend(
+            cluster.awaited_snapshot().map(|name| format!("Snapshot {name} is still taken, but not released.")),
+        );
         let Some(operation) = cluster.running() else { continue };
         let names = if operation.names().is_empty() { cluster.spec.name.clone() } else { operation.names().join(", ") };
         let next = if context.state.demo { "" } else { " The next scaling operation, on any machine, finishes it." };

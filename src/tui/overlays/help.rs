@@ -6,7 +6,9 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Padding, Paragraph};
 
+use super::palette::is_available;
 use crate::keymap::{Binding, KeyAction, KeyContext, MOUSE, MOUSE_TITLE};
+use crate::text::capitalize;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{boxed_panel, overlay_area, scrollbar};
 
@@ -23,21 +25,36 @@ const SYMBOLS: [(&str, &str); 6] = [
 const COLUMN_WIDTH: u16 = 55;
 
 /// The help.
-#[derive(Default)]
 pub struct Help {
+    /// The keys of the page behind it.
+    hints: Vec<Hint>,
     scroll: u16,
     is_cut_off: bool,
 }
 
 impl Help {
-    fn lines(context: &Context) -> Vec<Line<'static>> {
-        // Dialogs and lists show their own keys.
-        let is_shown = |binding: &&Binding| {
-            let is_available = context.state.demo || !binding.is_demo();
-            is_available && binding.contexts.contains(&KeyContext::Page)
-        };
+    #[must_use]
+    pub fn new(hints: Vec<Hint>) -> Self {
+        Self { hints, scroll: 0, is_cut_off: false }
+    }
+
+    fn lines_of_page(&self, context: &Context) -> Vec<Line<'static>> {
+        let (mut lines, mut keys) = (vec!["This page".bold().into()], Vec::new());
+        for (action, label) in &self.hints {
+            keys.push(context.key(KeyContext::Page, *action));
+            // A key without a label shares that of the next one.
+            if !label.is_empty() {
+                let keys = std::mem::take(&mut keys).join(" ");
+                lines.extend((!keys.trim().is_empty()).then(|| row(context, &keys, capitalize(label))));
+            }
+        }
+        lines
+    }
+
+    fn lines(&self, context: &Context) -> Vec<Line<'static>> {
+        let is_shown = |binding: &&Binding| is_available(binding, context);
         let keymap = &context.options.keymap;
-        let mut lines = Vec::new();
+        let mut lines = self.lines_of_page(context);
         let mut group = "";
         for binding in keymap.bindings().iter().filter(is_shown) {
             let keys = keymap.keys(binding);
@@ -61,14 +78,11 @@ impl Help {
 }
 
 fn heading(lines: &mut Vec<Line<'static>>, title: &'static str) {
-    if !lines.is_empty() {
-        lines.push(Line::default());
-    }
-    lines.push(title.bold().into());
+    lines.extend([Line::default(), title.bold().into()]);
 }
 
-fn row(context: &Context, keys: &str, description: &'static str) -> Line<'static> {
-    Line::from(vec![format!("{keys:<10} ").into(), Span::styled(description, context.theme().label)])
+fn row(context: &Context, keys: &str, description: impl Into<String>) -> Line<'static> {
+    Line::from(vec![format!("{keys:<10} ").into(), Span::styled(description.into(), context.theme().label)])
 }
 
 impl View for Help {
@@ -97,7 +111,7 @@ impl View for Help {
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let theme = context.theme();
-        let mut lines = Self::lines(context);
+        let mut lines = self.lines(context);
         let columns = (area.width.saturating_sub(4) / COLUMN_WIDTH).clamp(1, 3);
         let end_of_first = lines.len() / usize::from(columns);
         if lines.get(end_of_first).is_some_and(|line| line.width() == 0) {

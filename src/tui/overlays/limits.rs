@@ -10,9 +10,9 @@ use tui_input::{Input, InputRequest};
 use super::filter::draw_input;
 use super::{Confirm, Question};
 use crate::cluster::TemporaryLimits;
-use crate::config::Moment;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::scaling::Change;
+use crate::tui::command::parse_limits;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{boxed_panel, overlay_area};
 
@@ -58,15 +58,7 @@ impl LimitsDialog {
         if until.is_empty() && current(context).is_some() {
             return Ok(Change::Limit(None));
         }
-        let count = |text: &str| {
-            let open = text.is_empty().then_some(TemporaryLimits::OPEN);
-            let count = text.parse().ok().filter(|count| (1..=1000).contains(count)).or(open);
-            count.ok_or_else(|| format!("{text:?} is not a number from 1 to 1000"))
-        };
-        let (min, max, at) = (count(min)?, count(max)?, context.now);
-        let until = Moment::parse(until)?.resolve(at, &context.cluster.policy.schedule.time_zone);
-        let until = until.filter(|until| TemporaryLimits::allows(at, *until)).ok_or(TemporaryLimits::PERIOD)?;
-        Ok(Change::Limit(Some(TemporaryLimits { at, until, min, max })))
+        Ok(Change::Limit(Some(parse_limits([min, max, until], context)?)))
     }
 }
 

@@ -13,6 +13,15 @@ use crate::tui::widgets::{RowSelection, boxed_panel, indented, overlay_area};
 
 type Check = Box<dyn Fn(&Context) -> bool>;
 
+/// Returns the entry for a text, or perhaps what is wrong with it.
+type Parser = fn(&str, &Context) -> Result<ListEntry, Option<String>>;
+
+/// The rows of a list with a text field at most.
+const MAX_HEIGHT: u16 = 22;
+
+/// The index of the entry that the text itself is.
+const TYPED: u64 = u64::MAX;
+
 /// An entry of a list.
 pub struct ListEntry {
     /// What it is.
@@ -42,13 +51,23 @@ pub struct List {
     entries: Vec<ListEntry>,
     /// The text field that filters the entries.
     input: Option<Input>,
+    /// Makes an entry of the text itself.
+    parser: Option<Parser>,
+    typed: Result<ListEntry, Option<String>>,
     selection: RowSelection,
 }
 
 impl List {
     /// Returns a list with this title.
     pub fn new(title: impl Into<String>, entries: Vec<ListEntry>) -> Self {
-        Self { title: title.into(), entries, input: None, selection: RowSelection::default() }
+        Self {
+            title: title.into(),
+            entries,
+            input: None,
+            parser: None,
+            typed: Err(None),
+            selection: RowSelection::default(),
+        }
     }
 
     /// Adds a text field that filters the entries.
@@ -57,24 +76,38 @@ impl List {
         Self { input: Some(Input::default()), ..self }
     }
 
+    #[must_use]
+    pub fn with_parser(self, parser: Parser) -> Self {
+        Self { parser: Some(parser), ..self }
+    }
+
     /// Selects an entry.
     #[must_use]
     pub fn select(self, index: usize) -> Self {
         Self { selection: RowSelection::new(index as u64), ..self }
     }
 
-    /// Returns the indices of the entries that contain all words of the filter.
+    /// Returns the indices of the entries that contain all words of the filter. The one with this name comes first, then the text itself.
     fn matches(&self) -> Vec<u64> {
         let text = self.input.as_ref().map(|input| input.value().to_lowercase()).unwrap_or_default();
         let contains = |entry: &ListEntry| {
             let all = format!("{} {}", entry.label, entry.detail).to_lowercase();
             text.split_whitespace().all(|word| all.contains(word))
         };
-        (0..).zip(&self.entries).filter(|(_, entry)| contains(entry)).map(|(index, _)| index).collect()
+        let is_named =
+            |entry: &ListEntry| self.parser.is_some() && entry.detail.split("  ").next() == Some(text.trim());
+        let (named, others): (Vec<_>, Vec<_>) =
+            (0..).zip(&self.entries).filter(|(_, entry)| contains(entry)).partition(|(_, entry)| is_named(entry));
+        named
+            .into_iter()
+            .chain(self.typed.iter().map(|entry| (TYPED, entry)))
+            .chain(others)
+            .map(|(index, _)| index)
+            .collect()
     }
 
     fn entry(&self, index: u64) -> Option<&ListEntry> {
-        self.entries.get(usize::try_from(index).ok()?)
+        if index == TYPED { self.typed.as_ref().ok() } else { self.entries.get(usize::try_from(index).ok()?) }
     }
 
     fn choose(&self) -> Vec<Effect> {
@@ -115,9 +148,10 @@ impl View for List {
         }
     }
 
-    fn edit(&mut self, request: InputRequest, _context: &Context) -> Vec<Effect> {
+    fn edit(&mut self, request: InputRequest, context: &Context) -> Vec<Effect> {
         if let Some(input) = &mut self.input {
             input.handle(request);
+            self.typed = self.parser.map_or(Err(None), |parse| parse(input.value(), context));
         }
         self.selection = RowSelection::default();
         Vec::new()
@@ -136,6 +170,7 @@ impl View for List {
         let width = u16::try_from(width.max(self.title.width() + 6)).unwrap_or(u16::MAX).clamp(30, 84);
         let input_height = u16::from(self.input.is_some());
         let height = u16::try_from(self.entries.len()).unwrap_or(u16::MAX).saturating_add(2 + input_height);
+        let height = if self.input.is_some() { height.min(MAX_HEIGHT) } else { height };
         let area = overlay_area(frame, context, area, (width, height.min(area.height.saturating_sub(2))));
         let block = boxed_panel(theme, self.title.as_str());
         let inner = block.inner(area);
@@ -152,7 +187,8 @@ impl View for List {
             }
         }
         if matches.is_empty() {
-            frame.render_widget(Line::styled(" No match", theme.label), body);
+            let error = self.typed.as_ref().err().and_then(Option::as_deref);
+            frame.render_widget(Line::styled(error.unwrap_or("No match"), theme.label), indented(body));
         }
     }
 }

@@ -9,9 +9,10 @@ mod init;
 mod limits;
 mod list;
 mod log_line;
+mod palette;
 mod release;
 
-pub use choices::{choose_columns, choose_copy, choose_export, choose_sorting, palette};
+pub use choices::{choose_columns, choose_copy, choose_export, choose_sorting};
 pub use confirm::{Confirm, Question, confirm};
 pub use event::EventDetails;
 pub use filter::{Filter, edit_request};
@@ -20,4 +21,5 @@ pub use init::InitHint;
 pub use limits::LimitsDialog;
 pub use list::{List, ListEntry};
 pub use log_line::LineDetails;
+pub use palette::palette;
 pub use release::{SnapshotList, describe_snapshots, take_back};

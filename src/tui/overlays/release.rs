@@ -8,16 +8,22 @@ use ratatui::layout::Rect;
 use tui_input::InputRequest;
 
 use super::{Confirm, List, ListEntry, Question};
-use crate::cluster::{Image, Observation, elapsed};
+use crate::cluster::{Image, Observation, ReleaseState, elapsed};
 use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
-use crate::scaling::{Change, Deployment};
+use crate::policy::Refusal;
+use crate::scaling::{Change, Deployment, Order};
 use crate::tui::format::age;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::worker::ClusterState;
 
 /// Asks whether to go back to the previous version.
 pub fn take_back(context: &Context) -> Vec<Effect> {
+    // This changes nothing in the cloud, so it needs no confirmation.
+    if let Some(mut waiting) = context.cluster.release_after_snapshot().cloned() {
+        waiting.release.state = ReleaseState::Rejected;
+        return vec![Effect::Order(context.settings.cluster, Order::requested(Change::Deploy(waiting)))];
+    }
     match context.cluster.observation.as_deref().and_then(Deployment::undo) {
         Some(undo) => choose_options(undo, context.cluster),
         None => vec![Effect::Toast(Level::Info, "There is no release to take back".to_owned())],
@@ -73,13 +79,23 @@ impl SnapshotList {
             entries.extend(describe_snapshots(observation).into_iter().map(|(image, details)| {
                 let (deployment, cluster) =
                     (Deployment::of(image, None, observation, &cluster.spec), Arc::clone(&cluster));
-                ListEntry::new(&image.name, details, move || match &deployment {
-                    Ok(deployment) => choose_options(deployment.clone(), &cluster),
-                    Err(refusal) => vec![Effect::Toast(Level::Warning, refusal.to_string())],
-                })
+                ListEntry::new(&image.name, details, move || release(&deployment, &cluster))
+            }));
+            let (deployment, cluster) =
+                (Deployment::of_new_snapshot(None, observation, &cluster.spec), Arc::clone(&cluster));
+            let base = observation.base_member().map_or("the base droplet", |base| &base.droplet.name);
+            entries.push(ListEntry::new(format!("Take a new snapshot of {base}"), "", move || {
+                release(&deployment, &cluster)
             }));
         }
         Self { snapshots: snapshots(context), list: List::new("Release a snapshot", entries).with_filter() }
+    }
+}
+
+fn release(deployment: &Result<Deployment, Refusal>, cluster: &ClusterState) -> Vec<Effect> {
+    match deployment {
+        Ok(deployment) => choose_options(deployment.clone(), cluster),
+        Err(refusal) => vec![Effect::Toast(Level::Warning, refusal.to_string())],
     }
 }
 

@@ -68,6 +68,11 @@ impl View for ClustersPage {
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
         match action {
             KeyAction::Open => Some(self.open_selected()),
+            KeyAction::Page("clusters") => None,
+            // These are about the selected cluster, and not about the one below this list.
+            _ if action.needs_configuration() || matches!(action, KeyAction::Page(_) | KeyAction::Logs) => {
+                Some(self.open_selected().into_iter().chain([Effect::Press(action)]).collect())
+            }
             _ => self.selection.handle_key(action, &ids(context)).then(Vec::new),
         }
     }

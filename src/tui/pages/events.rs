@@ -13,7 +13,7 @@ use serde_json::json;
 use crate::cluster::{Metric, ScalingRecord};
 use crate::keymap::KeyAction;
 use crate::policy::ScalingAction;
-use crate::text::contains_ignoring_case;
+use crate::text::{add_flags, contains_ignoring_case};
 use crate::tui::export::Records;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::overlays::{EventDetails, Filter};
@@ -46,7 +46,7 @@ pub fn event_line(context: &Context, event: &Event, width: u16) -> Line<'static>
     Line::from(vec![
         Span::styled(format!("{} ", clock_or_day(event.at, context.now, &context.options.zone)), theme.label),
         Span::styled(format!("{symbol} "), style),
-        fit(&event.text(), room).into(),
+        fit(&context.complete(&event.text()), room).into(),
         Span::styled(count, theme.label),
     ])
 }
@@ -61,7 +61,7 @@ pub fn draw_last_events(frame: &mut Frame, area: Rect, context: &Context, is_sho
     // A few rows are better spent on several events than on one.
     let lines = events.map(|event| event_line(context, &event, if has_border { u16::MAX } else { inner.width }));
     let mut lines: Vec<Line> = lines.flat_map(|line| wrap(&line, inner.width)).collect();
-    if lines.is_empty() {
+    if context.cluster.all_events().next().is_none() {
         lines.push(Line::styled(NO_EVENTS, context.theme().label));
     }
     frame.render_widget(Paragraph::new(lines).block(block), area);
@@ -178,7 +178,10 @@ impl View for EventsPage {
     }
 
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {
-        self.selected(context).map(|event| ("event", context.complete(&event.text()))).into_iter().collect()
+        self.selected(context)
+            .map(|event| ("event", add_flags(&event.text(), &context.command_flags())))
+            .into_iter()
+            .collect()
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {

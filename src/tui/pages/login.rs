@@ -32,13 +32,18 @@ impl LoginPage {
     fn describe(&self, context: &Context) -> [String; 2] {
         let members = context.cluster.observation.iter().flat_map(|observation| &observation.members);
         let all = || plural(members.filter(|member| check_running(&member.droplet).is_ok()).count(), "droplet");
-        let only = self.scope.droplet.filter(|_| self.tab == Tab::Logs).and_then(|id| context.member(id));
+        let only = self.scope.droplet.filter(|_| self.tab == Tab::Logs).map(|id| context.member(id));
+        let question = match only {
+            Some(None) => "The selected droplet was removed, so its logs are gone.".to_owned(),
+            Some(Some(member)) => format!("Log in to {} over SSH?", member.droplet.name),
+            None => format!("Log in to {} over SSH?", all()),
+        };
         let shown = match (self.tab, self.scope.moment) {
             (Tab::Live, _) => "This tab shows each droplet's CPU, memory, disks and programs, every second.".to_owned(),
             (_, None) => "This tab follows the logs.".to_owned(),
             (_, Some(at)) => format!("This tab shows the logs up to {}.", date(at, &context.options.zone)),
         };
-        [format!("Log in to {} over SSH?", only.map_or_else(all, |member| member.droplet.name.clone())), shown]
+        [question, shown]
     }
 }
 

@@ -56,8 +56,8 @@ mod tests {
         let app = App::new(Arc::new(state), options);
         let context = app.context();
         assert_eq!(
-            context.complete("run `dropscale resume`"),
-            "run `dropscale resume --cluster web --config 'my files/web.toml'`"
+            context.complete("run `dropscale adopt`"),
+            "run `dropscale adopt --cluster web --config 'my files/web.toml'`"
         );
         let problem = Autoscaler::new(&context).problems.pop().unwrap().to_string();
         assert!(problem.ends_with("`dropscale doctor --cluster web --config 'my files/web.toml'`"), "{problem}");

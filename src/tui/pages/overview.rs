@@ -64,11 +64,11 @@ impl Areas {
         Self { charts, droplets, events, programs }
     }
 
-    /// `table` is the height of the whole table. The charts get what the others leave.
-    fn new(area: Rect, table: u16) -> Self {
+    /// `table` and `known_events` are the rows that both could fill. The charts get what they leave.
+    fn new(area: Rect, table: u16, known_events: u16) -> Self {
         let (_, charts, events) = LEAST_ROWS.into_iter().find(|(from, ..)| area.height >= *from).unwrap_or_default();
         let is_wide = area.width >= WIDE.0 && area.height >= WIDE.1;
-        let (charts, events) = if is_wide { (area.height * 2 / 5, 0) } else { (charts, events) };
+        let (charts, events) = if is_wide { (area.height * 2 / 5, 0) } else { (charts, events.min(known_events)) };
         let droplets = table.min(area.height - charts - events);
         let spare = area.height - charts - events - droplets;
         let events = if is_wide { 0 } else { events.max(if charts == 0 { spare } else { spare.min(2) }) };
@@ -124,6 +124,11 @@ impl View for Overview {
             (KeyAction::Operate("up"), "scale up"),
             (KeyAction::Operate("down"), "scale down"),
             (KeyAction::ToggleAuto, auto),
+            (KeyAction::MoreLoad, ""),
+            (KeyAction::LessLoad, "traffic"),
+            (KeyAction::CrashDroplet, "crash"),
+            (KeyAction::Release { works: true }, ""),
+            (KeyAction::Release { works: false }, "good, bad release"),
             (KeyAction::Open, "details"),
             (KeyAction::Page("clusters"), "clusters"),
             (KeyAction::Account, "account"),
@@ -135,6 +140,7 @@ impl View for Overview {
         let is_useful = |(action, _): &Hint| match action {
             KeyAction::Page("clusters") => context.state.clusters.len() > 1,
             KeyAction::Account => !is_watched && context.state.account.is_some(),
+            action if context.options.keymap.is_of_demo(*action) => context.state.demo && !is_watched,
             action => !is_watched || !action.needs_configuration(),
         };
         hints.into_iter().filter(is_useful).collect()
@@ -163,6 +169,10 @@ impl View for Overview {
     }
 
     fn droplet(&self) -> Option<DropletId> {
+        self.enlarged().unwrap_or(&self.droplets).droplet()
+    }
+
+    fn selection(&self) -> Option<DropletId> {
         self.droplets.droplet()
     }
 
@@ -191,7 +201,9 @@ impl View for Overview {
         let grid = panel_grid(area, context, table.count());
         let areas = match grid {
             Some(grid) => Areas::with_panels(rest, grid, context.live.is_some()),
-            None => Areas::new(rest, table.height(frame)),
+            None => {
+                Areas::new(rest, table.height(frame), rows_of(&context.cluster.all_events().collect::<Vec<_>>()).max(1))
+            }
         };
         draw_story(frame, areas.charts, context);
         match grid {

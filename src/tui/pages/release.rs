@@ -290,7 +290,8 @@ fn draw_responses(frame: &mut Frame, area: Rect, context: &Context, charts: Char
 impl View for ReleasePage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let can_undo = context.cluster.observation.as_deref().and_then(Deployment::undo).is_some();
-        let take_back = can_undo.then_some((KeyAction::TakeBack, "take back"));
+        let take_back =
+            (can_undo || context.cluster.awaited_snapshot().is_some()).then_some((KeyAction::TakeBack, "take back"));
         [(KeyAction::NewRelease, "new release")].into_iter().chain(take_back).collect()
     }
 
@@ -299,6 +300,13 @@ impl View for ReleasePage {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+        let snapshot = context.cluster.awaited_snapshot();
+        let [top, area] =
+            Layout::vertical([Constraint::Length(snapshot.is_some().into()), Constraint::Fill(1)]).areas(area);
+        frame.render_widget(
+            Line::styled(format!(" Taking snapshot {}", snapshot.unwrap_or_default()), context.theme().capacity),
+            top,
+        );
         if let Some(comparison) = Comparison::new(*context) {
             return comparison.draw(frame, area);
         }

@@ -50,6 +50,9 @@ impl Autoscaler {
             let (symbol, style) = theme.level(level);
             Line::from(vec![Span::styled(format!("{symbol} "), style), context.complete(&text).into()])
         };
+        let snapshot =
+            context.cluster.awaited_snapshot().map(|name| format!("Taking snapshot {name}, which is then released"));
+        summary.problems.extend(snapshot.map(|text| Line::styled(text, theme.capacity)));
         // Without an operation, it is in the title.
         let connection = connection_problem(context.cluster).filter(|_| summary.time.is_some());
         summary.problems.extend(

@@ -138,12 +138,11 @@ impl<'a> Charts<'a> {
         let (context, calm) = (self.context, self.context.theme().calm);
         let series = value::total(context.cluster, metric);
         let current = Value::new(context, metric, None).replace(series.last().map(|sample| sample.value));
-        let name =
-            if metric == Metric::Requests { "Requests".to_owned() } else { format!("{} in all", metric.title()) };
+        let name = if metric == Metric::Requests { "Requests" } else { metric.key() };
         let value = self.value(chart, Some(&series), metric, current.span_in(context, calm));
         let values = &self.period.values(&series, chart.capacity(), Busy::High);
         let curve = Curve { values, top: round_up(highest(values).max(1.0) * 1.05), style: &|_, _| calm };
-        self.finish(frame, chart, Heading { name: &name, value, note: Span::default() }, &curve, &[]);
+        self.finish(frame, chart, Heading { name, value, note: Span::default() }, &curve, &[]);
     }
 
     /// Draws the number of serving droplets, and above it those that were missing.
@@ -243,7 +242,7 @@ impl<'a> Charts<'a> {
         if self.ends_now {
             chart.draw_time(frame, chart.capacity(), "now", label);
         }
-        let most = (usize::from(chart.graph.area.width) / MIN_TIME_DISTANCE).max(2);
+        let most = (usize::from(chart.graph.area.width) / MIN_TIME_DISTANCE).max(3);
         for at in self.period.ticks(most, &self.context.options.zone) {
             index(at).inspect(|index| chart.draw_time(frame, *index, &self.time(at), label));
         }

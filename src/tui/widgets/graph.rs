@@ -12,6 +12,9 @@ const BLOCKS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇',
 const DOTS: [[u32; 5]; 2] = [[0, 0x40, 0x44, 0x46, 0x47], [0, 0x80, 0xa0, 0xb0, 0xb8]];
 const EMPTY_BRAILLE: u32 = 0x2800;
 
+/// A lower graph is nearly all edge, and each change of style costs bytes.
+const MIN_HEIGHT_WITH_FILL: u16 = 4;
+
 /// The values of a graph.
 pub struct Curve<'a> {
     /// `None` leaves a gap.
@@ -36,7 +39,7 @@ impl Graph {
     pub fn new(area: Rect, options: &Options) -> Self {
         // In a single row, blocks have twice as many heights.
         let is_braille = options.has_braille && !options.ascii && area.height > 1;
-        let may_dim = is_braille && options.theme.border != Style::new();
+        let may_dim = is_braille && area.height >= MIN_HEIGHT_WITH_FILL && options.theme.border != Style::new();
         Self { area, is_braille, fill: if may_dim { Modifier::DIM } else { Modifier::empty() } }
     }
 

@@ -167,5 +167,14 @@ fn behind_a_confirmation_nothing_can_be_clicked() {
     screen.press(KeyCode::Esc);
     screen.keys("?");
     screen.click("web");
-    screen.expect_absent("Symbols");
+    screen.expect_absent("This page");
+}
+
+#[test]
+fn only_the_footer_of_the_demo_offers_its_keys() {
+    let footer = |fixture: Fixture| {
+        Screen::with(fixture.build(), fixtures::options(), (80, 24)).text().lines().last().unwrap().to_owned()
+    };
+    assert!(footer(Fixture::new(3).demo()).contains("+ - traffic  K crash"));
+    assert!(!footer(Fixture::new(3)).contains("traffic"));
 }

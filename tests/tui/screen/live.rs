@@ -310,7 +310,7 @@ fn nothing_is_read_unasked() {
 }
 
 #[test]
-fn the_dashboard_stays_live_after_the_page() {
+fn the_overview_stays_live_after_the_page() {
     let mut screen = page(6, incident);
     screen.press(KeyCode::Esc);
     for size in [(80, 24), (120, 36), (200, 60)] {
@@ -318,7 +318,7 @@ fn the_dashboard_stays_live_after_the_page() {
         screen.expect("! web003  convert 56% CPU");
     }
     screen.expect(" live ");
-    snapshot("live_dashboard_200x60", &screen);
+    snapshot("live_overview_200x60", &screen);
 }
 
 #[test]

@@ -14,6 +14,7 @@ use ratatui::backend::TestBackend;
 use ratatui::buffer::Buffer;
 use ratatui::style::Color;
 
+mod commands;
 mod dialogs;
 mod input;
 pub mod live;
@@ -252,12 +253,12 @@ pub fn snapshot(name: &str, screen: &Screen) {
 }
 
 #[test]
-fn the_dashboard_looks_as_expected() {
+fn the_overview_looks_as_expected() {
     let cases = vec![
-        ("dashboard-80x24", Fixture::new(4), (80, 24)),
-        ("dashboard-120x36", Fixture::new(4), (120, 36)),
-        ("dashboard-200x60", Fixture::new(4), (200, 60)),
-        ("dashboard-small", Fixture::new(4), (60, 14)),
+        ("overview-80x24", Fixture::new(4), (80, 24)),
+        ("overview-120x36", Fixture::new(4), (120, 36)),
+        ("overview-200x60", Fixture::new(4), (200, 60)),
+        ("overview-small", Fixture::new(4), (60, 14)),
         ("scaling-up-120x36", Fixture::new(4).load(0.9).scaling_up(), (120, 36)),
         ("scaling-down-80x24", Fixture::new(4).scaling_down(), (80, 24)),
         ("outage-120x36", Fixture::new(4).api_down(), (120, 36)),

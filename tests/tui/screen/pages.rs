@@ -198,7 +198,7 @@ fn the_selected_row_is_scrolled_into_view() {
 }
 
 #[test]
-fn the_dashboard_shows_scaling_before_the_start() {
+fn the_overview_shows_scaling_before_the_start() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.expect_absent("2 → 3 droplets serving");
     screen.update(|state| state.clusters[0].events = Arc::default());
@@ -226,7 +226,7 @@ fn the_odd_droplets_are_at_the_top_of_the_list() {
 }
 
 #[test]
-fn a_problem_stands_once_on_the_dashboard() {
+fn a_problem_stands_once_on_the_overview() {
     let mut screen = Screen::new(Fixture::new(3).findings());
     screen.resize(200, 40);
     let count = |screen: &Screen| screen.text().matches("web001 has sent no metrics").count();

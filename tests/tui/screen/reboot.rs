@@ -9,7 +9,7 @@ use dropscale::tui::fixtures::Fixture;
 
 use super::{Screen, clone};
 
-/// The dashboard with the last droplet selected.
+/// The overview with the last droplet selected.
 fn screen(fixture: Fixture) -> Screen {
     let mut screen = Screen::new(fixture);
     screen.keys("G");

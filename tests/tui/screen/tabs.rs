@@ -116,3 +116,20 @@ fn selection_and_cursor_carry_over() {
     screen.press(KeyCode::Esc);
     screen.expect("Droplets 3 ");
 }
+
+#[test]
+fn keys_act_on_what_is_selected_on_the_screen() {
+    let mut screen = Screen::with(two_clusters(), fixtures::options(), (120, 36));
+    assert!(screen.keys("oja").contains(&Task::Send(Command::Auto { cluster: 1, on: false })));
+    assert_eq!(screen.keys("jcS"), [], "the chart hides the droplets");
+    assert!(matches!(&screen.keys("iS")[..], [Task::Ssh(droplet)] if droplet.name == "web001"));
+}
+
+#[test]
+fn the_footer_leads_to_the_tabs_if_the_header_has_no_room_for_their_keys() {
+    let mut state = Fixture::new(3).build();
+    "shop-production".clone_into(&mut Arc::make_mut(&mut state.clusters[0].spec).name);
+    let screen = Screen::with(state, fixtures::options(), (80, 24));
+    screen.expect("Live Logs Events");
+    screen.expect("< > tabs");
+}

@@ -157,3 +157,13 @@ fn an_outage_is_reported_and_the_last_data_stays() {
     pty.keys("!r");
     pty.wait_for("the API to answer again", |pty| !pty.text().contains("API failing"));
 }
+
+#[test]
+fn autoscaling_is_paused_from_the_palette_during_an_operation() {
+    let mut pty = start();
+    pty.expect("booting");
+    pty.keys(":pause 2h\r");
+    pty.expect("Pause (y)");
+    pty.keys("y");
+    pty.expect("Autoscaling is paused until");
+}

@@ -214,11 +214,11 @@ fn the_wheel_scrolls_what_is_in_front() {
     pty.repaint();
     pty.expect("NAME");
     pty.keys("?");
-    pty.expect("Show the overview");
+    pty.expect("This page");
     pty.keys(WHEEL_DOWN);
-    pty.wait_for("the help to scroll", |pty| !pty.text().contains("Show the overview"));
+    pty.wait_for("the help to scroll", |pty| !pty.text().contains("This page"));
     pty.keys(WHEEL_UP);
-    pty.expect("Show the overview");
+    pty.expect("This page");
     pty.keys("\x1b");
-    pty.wait_for("the help to close", |pty| !pty.text().contains("Show the overview"));
+    pty.wait_for("the help to close", |pty| !pty.text().contains("This page"));
 }

@@ -49,7 +49,7 @@ fn keys_that_tmux_sends_together_with_escape_all_count() {
     pty.keys("?\x1b\x1b");
     pty.expect("web-base");
     pty.keys("u\x1b?");
-    pty.expect("Symbols");
+    pty.expect("This page");
     pty.keys("\x1b\x03");
     assert_eq!(pty.wait_for_end(), 0);
 }

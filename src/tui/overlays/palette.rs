@@ -1,0 +1,85 @@
+//! The palette: every action by its name or its words, and the commands of the shell with their arguments.
+
+use super::choices::sortable;
+use super::{Confirm, List, ListEntry, Question};
+use crate::cluster::{elapsed, format_duration, plural};
+use crate::keymap::{Binding, KeyContext};
+use crate::scaling::{Change, Intent, Selection};
+use crate::tui::command::{self, Request};
+use crate::tui::tab::Tab;
+use crate::tui::view::{Context, Effect, LogScope, Settings};
+
+/// Returns true for actions that can be used here.
+pub fn is_available(binding: &Binding, context: &Context) -> bool {
+    let is_configured = context.cluster.group.is_none() || !binding.action.needs_configuration();
+    binding.contexts.contains(&KeyContext::Page) && (context.state.demo || !binding.is_demo()) && is_configured
+}
+
+#[must_use]
+pub fn palette(context: &Context) -> List {
+    let keymap = &context.options.keymap;
+    let is_command = |binding: &&Binding| {
+        is_available(binding, context)
+            && !binding.action.is_navigation()
+            && !["cluster", "palette"].contains(&binding.name)
+    };
+    let action = |binding: &Binding| {
+        let (action, detail) = (binding.action, format!("{}  {}", binding.name, keymap.keys(binding)));
+        ListEntry::new(binding.description, detail, move || vec![Effect::Press(action)])
+    };
+    let mut entries: Vec<ListEntry> = keymap.bindings().iter().filter(is_command).map(action).collect();
+    entries.extend(Settings::RANGES.map(|(name, range)| {
+        ListEntry::new(format!("Show the last {name}"), format!("range {name}"), move || vec![Effect::SetRange(range)])
+    }));
+    entries.extend(sortable().map(|column| {
+        let label = format!("Sort by {}", column.describe());
+        ListEntry::new(label, format!("sort {}", column.key()), move || vec![Effect::Sort(column)])
+    }));
+    entries.extend(context.state.clusters.iter().enumerate().map(|(index, cluster)| {
+        let label = format!("Go to the cluster {}", cluster.spec.name);
+        ListEntry::new(label, format!("cluster {}", index + 1), move || vec![Effect::SelectCluster(index)])
+    }));
+    List::new("Commands", entries).with_filter().with_parser(typed_entry)
+}
+
+/// Returns the entry for a command of the shell, unless an action has the same name and effect.
+fn typed_entry(line: &str, context: &Context) -> Result<ListEntry, Option<String>> {
+    let keymap = &context.options.keymap;
+    let ask = |label, question: Question| {
+        ListEntry::new(label, "asks first", move || {
+            vec![Effect::Unpause, Effect::Show(Box::new(Confirm::new(question.clone())))]
+        })
+    };
+    Ok(match command::parse(line, context).ok_or(None)?? {
+        Request::Press(action) => {
+            let binding = keymap.bindings().iter().find(|it| it.action == action).filter(|it| it.name != line.trim());
+            let binding = binding.ok_or(None)?;
+            // The key of the open tab would leave it.
+            let home = move || Tab::of(action).map(|_| Effect::Home);
+            ListEntry::new(binding.description, keymap.keys(binding), move || {
+                home().into_iter().chain([Effect::Press(action)]).collect()
+            })
+        }
+        Request::Logs(id) => {
+            let scope = LogScope { droplet: Some(id), ..LogScope::default() };
+            ListEntry::new("Show its logs", "", move || vec![Effect::ShowLogs(scope)])
+        }
+        Request::Scale(count) => ask(format!("Scale to {}", plural(count, "droplet")), Question::Scale(count)),
+        Request::Operate(intent) => ask(describe(&intent, context), Question::Operate(intent)),
+    })
+}
+
+fn describe(intent: &Intent, context: &Context) -> String {
+    match intent {
+        Intent::Change(Change::Up(count)) => format!("Add {}", plural(*count, "droplet")),
+        Intent::Change(Change::Down(Selection::Count(count))) => format!("Remove {}", plural(*count, "clone")),
+        Intent::Change(Change::Deploy(deployment)) => format!("Release {}", deployment.snapshot),
+        Intent::Pause(Some(pause)) => {
+            format!("Pause autoscaling on every machine for {}", format_duration(elapsed(context.now, pause.until)))
+        }
+        intent => match intent.droplet().and_then(|id| context.member(id)) {
+            Some(member) => format!("{}: {}", intent.kind().title, member.droplet.name),
+            None => intent.kind().title.to_owned(),
+        },
+    }
+}

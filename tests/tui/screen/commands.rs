@@ -1,0 +1,135 @@
+//! The commands of the shell in the palette, and in advice.
+
+use dropscale::cluster::{Pause, TemporaryLimits};
+use dropscale::findings::{Finding, FindingKind};
+use dropscale::scaling::{Intent, Order};
+use jiff::SignedDuration;
+
+use super::*;
+
+fn typed(fixture: Fixture, line: &str) -> Screen {
+    let mut screen = Screen::new(fixture.max(9));
+    screen.keys(&format!(":{line}"));
+    screen
+}
+
+#[test]
+fn a_command_with_arguments_asks_before_it_changes_anything() {
+    let (at, until) = (fixtures::now(), fixtures::now() + SignedDuration::from_hours(2));
+    let cases = [
+        ("scale 8", Change::Up(4)),
+        ("dropscale scale +2", Change::Up(2)),
+        ("scale 2", Change::Down(Selection::Droplets(vec![clone(3), clone(2)]))),
+        ("down web001", Change::Down(Selection::Droplets(vec![clone(1)]))),
+        ("detach 1002", Change::Detach(clone(2))),
+        ("limits --max 12 --min 3 --until 2h", Change::Limit(Some(TemporaryLimits { at, until, min: 3, max: 12 }))),
+    ];
+    for (line, change) in cases {
+        let mut screen = typed(Fixture::new(4), line);
+        assert_eq!(screen.press(KeyCode::Enter), [], "{line}");
+        screen.expect("[ Cancel ]");
+        assert_eq!(screen.keys("y"), [run(change)], "{line}");
+    }
+}
+
+#[test]
+fn wrong_arguments_are_explained_and_choose_nothing() {
+    let cases = [
+        ("scale 10", "The maximum is 9 droplets"),
+        ("scale -4", "The minimum is"),
+        ("scale many", "\"many\" is not a number of droplets"),
+        ("down web00", "There is no droplet \"web00\""),
+        ("deploy web-snapshoot", "There is no snapshot"),
+        ("limits --max 5", "For example: limits"),
+        ("pause 99d", "within the next 30 days"),
+    ];
+    for (line, error) in cases {
+        let mut screen = typed(Fixture::new(4), line);
+        screen.expect(error);
+        assert_eq!(screen.press(KeyCode::Enter), []);
+        screen.expect_absent("[ Cancel ]");
+    }
+}
+
+#[test]
+fn the_names_of_commands_lead_to_their_pages() {
+    let cases = [
+        ("top", "╭ CPU"),
+        ("history", "╭ Events"),
+        ("deploy", "Take a new snapshot of web-base"),
+        ("rollback", "There is no release to take back"),
+        ("limits", "Other limits for a while"),
+        ("scale up", "Scale up?"),
+        ("scale 4", "has 4 droplets already"),
+        ("resume", "is not paused"),
+        ("chart", "Overview › Chart"),
+        ("logs web002", "Logs of web002"),
+    ];
+    for (line, text) in cases {
+        let mut screen = typed(Fixture::new(4), line);
+        let reads_live = matches!(screen.press(KeyCode::Enter)[..], [Task::ReadLive(Some(_))]);
+        assert_eq!(reads_live, line == "top");
+        screen.expect(text);
+    }
+}
+
+#[test]
+fn pause_stops_the_display_and_offers_to_pause_autoscaling() {
+    let mut screen = typed(Fixture::new(4), "pause");
+    screen.expect("Pause autoscaling on every machine for 1h");
+    screen.press(KeyCode::Enter);
+    screen.expect("PAUSED");
+    screen.keys(":pause");
+    screen.press(KeyCode::Down);
+    screen.press(KeyCode::Enter);
+    screen.expect_absent("PAUSED");
+    screen.keys("y");
+    let until = fixtures::now() + SignedDuration::from_hours(1);
+    assert_eq!(screen.app.take_orders(), [(0, Order::requested(Intent::Pause(Some(Pause { until }))))]);
+}
+
+#[test]
+fn advice_names_what_works_here() {
+    let advice = |fixture: Fixture| {
+        let mut screen = Screen::new(fixture);
+        screen.update(|state| {
+            let errors = FindingKind::ServerErrors { percent: 9.0, released: Some("v2".to_owned()) };
+            let droplet = &state.clusters[0].observation.as_ref().unwrap().members[1].droplet;
+            let findings = [Finding::for_cluster(errors), Finding::for_droplet(FindingKind::Off, droplet, true)];
+            state.clusters[0].findings = Arc::new(findings.into());
+        });
+        screen
+    };
+    let screen = advice(Fixture::new(3));
+    screen.expect("to go back, press `t`");
+    screen.expect("remove it with `:down web001`");
+    advice(Fixture::new(3).read_only()).expect("to go back, run `dropscale deploy --undo`");
+}
+
+#[test]
+fn the_help_starts_with_the_keys_of_the_page() {
+    let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), (80, 24));
+    screen.keys("R?");
+    let text = screen.text();
+    let places =
+        ["This page", "N          New release", "< >        Tabs", "Show the overview"].map(|it| text.find(it));
+    assert!(places[0].is_some() && places.is_sorted(), "{text}");
+}
+
+#[test]
+fn a_number_of_droplets_counts_from_the_present_even_if_the_display_was_paused() {
+    let mut screen = Screen::new(Fixture::new(6).max(9));
+    screen.keys(" ");
+    screen.update_observation(|observation| observation.members.truncate(4));
+    screen.keys(":scale 3");
+    screen.press(KeyCode::Enter);
+    assert_eq!(screen.keys("y"), [down(clone(3))]);
+}
+
+#[test]
+fn a_pause_does_not_wait_for_the_running_operation() {
+    let mut screen = typed(Fixture::new(4).scaling_up(), "pause 2h");
+    screen.press(KeyCode::Enter);
+    screen.keys("y");
+    assert_eq!(screen.app.take_orders().len(), 1);
+}
