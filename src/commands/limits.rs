@@ -50,7 +50,12 @@ pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Resu
             let until =
                 until.resolve(at, &policy.schedule.time_zone).filter(|until| TemporaryLimits::allows(at, *until));
             let until = until.ok_or_else(|| Failure::new(Exit::Usage, TemporaryLimits::PERIOD))?;
-            let (min, max) = policy.unnamed_limits(&observation);
+            let (min, max) = match observation.temporary_limits() {
+                Some(earlier) => (earlier.min, earlier.max),
+                // Older versions can read limits that leave nothing open.
+                None if session.policy().schedule.entries.is_empty() => (policy.min, policy.max),
+                None => (TemporaryLimits::OPEN, TemporaryLimits::OPEN),
+            };
             let (min, max) = (args.min.map_or(min, usize::from), args.max.map_or(max, usize::from));
             Some(TemporaryLimits { at, until, min, max })
         }

@@ -1,19 +1,9 @@
 //! The number of droplets that can be added: up to the maximum, and as many as the spending limit allows.
 
 use super::{Policy, Refusal};
-use crate::cluster::{ClusterSpec, MAX_MEMBERS_BY_ID, Membership, Observation, Price, TemporaryLimits};
+use crate::cluster::{ClusterSpec, MAX_MEMBERS_BY_ID, Membership, Observation, Price};
 
 impl Policy {
-    /// Returns the minimum and the maximum of new temporary limits that do not name them.
-    pub(crate) fn unnamed_limits(&self, observation: &Observation) -> (usize, usize) {
-        match observation.temporary_limits() {
-            Some(earlier) => (earlier.min, earlier.max),
-            // Older versions can read limits that leave nothing open.
-            None if self.schedule.entries.is_empty() => (self.min, self.max),
-            None => (TemporaryLimits::OPEN, TemporaryLimits::OPEN),
-        }
-    }
-
     /// Returns how many droplets the maximum and the spending limit allow to add, and why not more.
     #[must_use]
     pub fn room(&self, observation: &Observation, spec: &ClusterSpec) -> (usize, Refusal) {

@@ -130,8 +130,9 @@ fn pause(time: &str, context: &Context) -> Result<Intent, String> {
 fn limits(flags: &[&str], context: &Context, seen: &Observation) -> Result<TemporaryLimits, String> {
     const USAGE: &str = "For example: limits --min 3 --max 8 --until 12h";
     let text = |count: usize| if count == TemporaryLimits::OPEN { String::new() } else { count.to_string() };
-    let (min, max) = context.cluster.policy.unnamed_limits(seen);
-    let (mut min, mut max, mut until) = (text(min), text(max), None);
+    // A limit that is not named stays as it is, so it may still follow the schedule.
+    let (mut min, mut max) = seen.temporary_limits().map(|it| (text(it.min), text(it.max))).unwrap_or_default();
+    let mut until = None;
     for pair in flags.chunks(2) {
         match *pair {
             ["--min", count] => count.clone_into(&mut min),

@@ -23,6 +23,8 @@ fn a_command_with_arguments_asks_before_it_changes_anything() {
         ("down web001", Change::Down(Selection::Droplets(vec![clone(1)]))),
         ("detach 1002", Change::Detach(clone(2))),
         ("limits --max 12 --min 3 --until 2h", Change::Limit(Some(TemporaryLimits { at, until, min: 3, max: 12 }))),
+        // 0 leaves the minimum to the configuration and its schedule.
+        ("limits --max 12 --until 2h", Change::Limit(Some(TemporaryLimits { at, until, min: 0, max: 12 }))),
     ];
     for (line, change) in cases {
         let mut screen = typed(Fixture::new(4), line);
