@@ -18,7 +18,7 @@ use crate::worker::ConnectionState;
 const MAX_NAME: usize = 20;
 
 /// Where the user is.
-pub struct Place {
+pub struct Location {
     pub tabs: Vec<Tab>,
     pub tab: Tab,
     /// What is open in front of the tab.
@@ -35,13 +35,13 @@ enum TabForm {
 }
 
 /// Draws the header. It always shows the latest state, even if the display is paused. Returns true if the tabs have their keys.
-pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, place: &Place) -> bool {
+pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, location: &Location) -> bool {
     let (cluster, mut mode) = (describe_cluster(context), describe_mode(context));
     let room = usize::from(area.width).saturating_sub(cluster.width() + mode.width());
     let width = |tabs: &[(Tab, Line)]| tabs.iter().map(|(_, line)| line.width()).sum::<usize>();
     let mut forms = [TabForm::Spaced, TabForm::Tight, TabForm::WithoutKeys].into_iter();
-    let form = forms.find(|form| width(&tabs(context, place, *form)) <= room).unwrap_or(TabForm::Hidden);
-    let tabs = tabs(context, place, form);
+    let form = forms.find(|form| width(&tabs(context, location, *form)) <= room).unwrap_or(TabForm::Hidden);
+    let tabs = tabs(context, location, form);
     let mut room = room.saturating_sub(width(&tabs) + 1);
     for extra in extras(context, room) {
         let Some(left) = room.checked_sub(extra.width()) else { break };
@@ -50,7 +50,7 @@ pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, place: &Pla
     }
     let mut rest = Rect { width: area.width.saturating_sub(columns(&mode)), ..area };
     frame.render_widget(mode.right_aligned(), area);
-    let above = place.tabs.iter().all(|tab| Tab::OF_CLUSTER.contains(tab)).then(|| level_above(context)).flatten();
+    let above = location.tabs.iter().all(|tab| Tab::OF_CLUSTER.contains(tab)).then(|| level_above(context)).flatten();
     for (tab, line) in [(above, cluster)].into_iter().chain(tabs.into_iter().map(|(tab, line)| (Some(tab), line))) {
         let used = Rect { width: columns(&line).min(rest.width), ..rest };
         frame.render_widget(line, used);
@@ -70,12 +70,12 @@ fn level_above(context: &Context) -> Option<Tab> {
     has_others.then_some(Tab::Clusters).or(context.state.account.as_ref().map(|_| Tab::Account))
 }
 
-fn tabs(context: &Context, place: &Place, form: TabForm) -> Vec<(Tab, Line<'static>)> {
+fn tabs(context: &Context, location: &Location, form: TabForm) -> Vec<(Tab, Line<'static>)> {
     let theme = context.theme();
     let gap = if form == TabForm::Spaced { "  " } else { "" };
     let line = |tab: &Tab| {
-        let spans = if *tab == place.tab {
-            let detail = place.detail.as_ref().map(|detail| format!(" › {}", fit_name(detail, MAX_NAME)));
+        let spans = if *tab == location.tab {
+            let detail = location.detail.as_ref().map(|detail| format!(" › {}", fit_name(detail, MAX_NAME)));
             let title = Span::styled(format!(" {}{} ", tab.title(), detail.unwrap_or_default()), theme.selected).bold();
             let key = |action| Span::styled(context.key(KeyContext::Page, action), theme.label);
             let [before, after] = [KeyAction::PreviousTab, KeyAction::NextTab]
@@ -94,7 +94,7 @@ fn tabs(context: &Context, place: &Place, form: TabForm) -> Vec<(Tab, Line<'stat
         };
         Some((*tab, Line::from(spans)))
     };
-    place.tabs.iter().filter_map(line).collect()
+    location.tabs.iter().filter_map(line).collect()
 }
 
 /// Returns the name of the cluster, its health, and why that may be outdated.

@@ -32,7 +32,7 @@ impl App {
     /// Returns the keys of the page between those that every page has.
     pub(super) fn page_hints(&self) -> Vec<Hint> {
         const TABS: [Hint; 2] = [(KeyAction::PreviousTab, ""), (KeyAction::NextTab, "tabs")];
-        let has_tabs = self.place().tabs.len() > 1;
+        let has_tabs = self.location().tabs.len() > 1;
         let last = TABS.into_iter().filter(|_| has_tabs).chain([(KeyAction::Palette, "command")]);
         let back = self.way_back().map(|(label, _)| (KeyAction::Back, label));
         back.into_iter()
@@ -44,11 +44,11 @@ impl App {
     fn draw_views(&mut self, frame: &mut Frame, area: Rect) {
         let rows = [Constraint::Length(1), Constraint::Fill(1), Constraint::Length(1)];
         let [header, body, footer] = Layout::vertical(rows).areas(area);
-        let (last, place, mut hints) = (self.pages.len() - 1, self.place(), self.page_hints());
+        let (last, location, mut hints) = (self.pages.len() - 1, self.location(), self.page_hints());
         let Page { view, filter, .. } = &mut self.pages[last];
         let context = self.shared.context(filter);
         let latest = Context { state: &self.latest, cluster: self.latest.cluster(context.settings.cluster), ..context };
-        if !draw_header(frame, header, &latest, &place) {
+        if !draw_header(frame, header, &latest, &location) {
             hints.sort_by_key(|(action, _)| {
                 !matches!(action, KeyAction::Back | KeyAction::PreviousTab | KeyAction::NextTab)
             });

@@ -4,7 +4,7 @@ use super::{App, Page};
 use crate::cluster::DropletId;
 use crate::keymap::KeyAction;
 use crate::logs::LogBatch;
-use crate::tui::header::Place;
+use crate::tui::header::Location;
 use crate::tui::pages::{self, LoginPage, LogsPage, Overview};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Effect, LogScope, Task, View};
@@ -23,7 +23,7 @@ impl App {
         matches!(&self.pages[..], [only] if only.view.title(&self.context()).is_none())
     }
 
-    pub(super) fn place(&self) -> Place {
+    pub(super) fn location(&self) -> Location {
         let (context, tab) = (self.context(), self.tab());
         let exists = |tab: &Tab| match tab {
             Tab::Clusters => !context.state.clusters.is_empty(),
@@ -32,7 +32,7 @@ impl App {
         };
         let level = if Tab::OF_CLUSTER.contains(&tab) { &Tab::OF_CLUSTER[..] } else { &Tab::ABOVE_CLUSTERS };
         let detail = self.page().and_then(|page| page.view.title(&context));
-        Place { tabs: level.iter().copied().filter(exists).collect(), tab, detail }
+        Location { tabs: level.iter().copied().filter(exists).collect(), tab, detail }
     }
 
     fn selected_droplet(&self) -> Option<DropletId> {
@@ -96,7 +96,7 @@ impl App {
     }
 
     pub(super) fn next_tab(&mut self, is_forward: bool) {
-        let Place { tabs, tab, .. } = self.place();
+        let Location { tabs, tab, .. } = self.location();
         let step = if is_forward { 1 } else { tabs.len().saturating_sub(1) };
         if let Some(index) = tabs.iter().position(|other| *other == tab) {
             self.browse_to(tabs[(index + step) % tabs.len()]);

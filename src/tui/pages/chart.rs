@@ -9,7 +9,7 @@ use crate::keymap::KeyAction;
 use crate::policy::Vote;
 use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
-use crate::tui::widgets::{Charts, Subject, TimeCursor, value};
+use crate::tui::widgets::{ChartSubject, Charts, TimeCursor, value};
 
 /// An enlarged chart of the overview.
 pub struct LargeChart {
@@ -99,10 +99,10 @@ impl View for LargeChart {
         let [chart, capacity] = Layout::vertical([Constraint::Fill(1), Constraint::Length(serving)]).areas(area);
         let charts = Charts::new(context);
         let is_decisive = context.cluster.policy.metrics().any(|metric| metric == self.metric);
-        let subject = if self.metric.is_total() && !is_decisive { Subject::Total } else { Subject::Metric };
+        let subject = if self.metric.is_total() && !is_decisive { ChartSubject::Total } else { ChartSubject::Metric };
         let values = charts.draw(frame, chart, subject(self.metric));
         if serving > 0 {
-            charts.draw(frame, capacity, Subject::Droplets);
+            charts.draw(frame, capacity, ChartSubject::Droplets);
         }
         self.cursor.place(context, values);
     }

@@ -18,7 +18,7 @@ use crate::tui::export::Records;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::overlays::{EventDetails, Filter};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
-use crate::tui::widgets::{Charts, RowSelection, Subject, TimeCursor, note, panel, value, wrap};
+use crate::tui::widgets::{ChartSubject, Charts, RowSelection, TimeCursor, note, panel, value, wrap};
 use crate::worker::{Event, EventKind};
 
 /// The page of events.
@@ -119,9 +119,11 @@ impl EventsPage {
     fn draw_charts(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let is_known = |metric: &Metric| value::series(context.cluster, *metric, None).is_some();
         let metrics = [Metric::Errors, Metric::ResponseTime, Metric::Cpu].into_iter().filter(is_known).take(2);
-        let subjects =
-            Subject::traffic(context).into_iter().chain([Subject::Droplets]).chain(metrics.map(Subject::Metric));
-        let subjects: Vec<Subject> = subjects.take((area.height / CHART).into()).collect();
+        let subjects = ChartSubject::traffic(context)
+            .into_iter()
+            .chain([ChartSubject::Droplets])
+            .chain(metrics.map(ChartSubject::Metric));
+        let subjects: Vec<ChartSubject> = subjects.take((area.height / CHART).into()).collect();
         let places = Layout::vertical(vec![Constraint::Fill(1); subjects.len()]).split(area);
         for (subject, place) in subjects.into_iter().zip(places.iter()) {
             let values = Charts::new(context).draw(frame, *place, subject);

@@ -19,7 +19,7 @@ use crate::scaling::{CloneProgress, Deployment};
 use crate::tui::format::{UNKNOWN, age, fit};
 use crate::tui::overlays::describe_snapshots;
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{Charts, RunningOperation, Subject, indented, panel, rows_of, value, wrap};
+use crate::tui::widgets::{ChartSubject, Charts, RunningOperation, indented, panel, rows_of, value, wrap};
 use crate::worker::EventKind;
 
 /// The width of the first column, of the columns for both versions, and of their panel.
@@ -232,7 +232,7 @@ impl<'a> Comparison<'a> {
         }
         let running: Vec<_> = [&self.old, &self.new].into_iter().filter(|version| !version.clones.is_empty()).collect();
         let places = Layout::horizontal(vec![Constraint::Fill(1); running.len() + 1]).split(area);
-        charts.draw(frame, places[0], Subject::Droplets);
+        charts.draw(frame, places[0], ChartSubject::Droplets);
         for (version, place) in running.into_iter().zip(&places[1..]) {
             charts.mean(frame, *place, Metric::Cpu, (&format!("CPU of {}", version.name), &version.clones));
         }

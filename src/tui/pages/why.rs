@@ -17,7 +17,7 @@ use crate::tui::format::at_least;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{Autoscaler, Charts, Subject, Value, fact, indented, scrollbar, scrolled_text};
+use crate::tui::widgets::{Autoscaler, ChartSubject, Charts, Value, fact, indented, scrollbar, scrolled_text};
 use crate::worker::EventKind;
 
 /// The columns before and after the bars.
@@ -309,7 +309,7 @@ impl View for WhyPage {
         let total = scrolled_text(frame, text, &lines, &mut self.scroll);
         scrollbar(frame, context.theme(), text, self.scroll.into(), text.height.into(), total);
         if !chart.is_empty() {
-            Charts::new(context).draw(frame, chart, Subject::Droplets);
+            Charts::new(context).draw(frame, chart, ChartSubject::Droplets);
         }
     }
 }

@@ -22,14 +22,14 @@ const MIN_TIME_DISTANCE: usize = 11;
 
 /// What a chart shows of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Subject {
+pub enum ChartSubject {
     /// The sum over all droplets of a metric that they share.
     Total(Metric),
     Droplets,
     Metric(Metric),
 }
 
-impl Subject {
+impl ChartSubject {
     /// Returns what shows the traffic best: the jobs of workers, requests, or else the network.
     #[must_use]
     pub fn traffic(context: &Context) -> Option<Self> {
@@ -74,15 +74,15 @@ impl<'a> Charts<'a> {
     }
 
     /// Draws a chart of the cluster. Returns the area of the values.
-    pub fn draw(&self, frame: &mut Frame, area: Rect, subject: Subject) -> Rect {
+    pub fn draw(&self, frame: &mut Frame, area: Rect, subject: ChartSubject) -> Rect {
         let chart = Chart::new(area, self.context);
-        if let Subject::Total(metric) | Subject::Metric(metric) = subject {
+        if let ChartSubject::Total(metric) | ChartSubject::Metric(metric) = subject {
             self.context.target(area, Target::Chart(metric));
         }
         match subject {
-            Subject::Total(metric) => self.total(frame, &chart, metric),
-            Subject::Droplets => self.droplets(frame, &chart),
-            Subject::Metric(metric) => self.metric(frame, area, metric, None),
+            ChartSubject::Total(metric) => self.total(frame, &chart, metric),
+            ChartSubject::Droplets => self.droplets(frame, &chart),
+            ChartSubject::Metric(metric) => self.metric(frame, area, metric, None),
         }
         chart.graph.area
     }

@@ -17,7 +17,7 @@ pub mod value;
 
 pub use autoscaler::Autoscaler;
 pub use chart::{Chart, Heading};
-pub use charts::{Charts, Subject};
+pub use charts::{ChartSubject, Charts};
 pub use cursor::TimeCursor;
 pub use droplets::{ColumnSet, DropletTable, PanelGrid, droplet_metrics, droplet_records, public_address};
 pub use graph::Curve;

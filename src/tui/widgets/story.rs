@@ -3,7 +3,7 @@
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 
-use super::{Charts, Subject, value};
+use super::{ChartSubject, Charts, value};
 use crate::cluster::Metric;
 use crate::tui::view::Context;
 
@@ -18,17 +18,22 @@ const USUAL_COUNT: usize = 5;
 const FIRST_ROW: usize = 2;
 
 /// Returns the charts, the most important first.
-fn subjects(context: &Context) -> Vec<Subject> {
+fn subjects(context: &Context) -> Vec<ChartSubject> {
     let cluster = context.cluster;
     // Only load balancers and pools know how many droplets they had.
     let has_count = cluster.group.as_ref().is_none_or(|group| group.balancer.is_some() || group.pool().is_some());
     let mut decisive: Vec<Metric> = cluster.policy.metrics().collect();
     decisive.sort_by_key(|metric| *metric != Metric::Cpu);
     let problems = cluster.findings.iter().filter_map(|finding| finding.kind.metric());
-    let needed = decisive.into_iter().chain(problems).map(Subject::Metric);
-    let needed = has_count.then_some(Subject::Droplets).into_iter().chain(needed).chain(Subject::traffic(context));
+    let needed = decisive.into_iter().chain(problems).map(ChartSubject::Metric);
+    let needed =
+        has_count.then_some(ChartSubject::Droplets).into_iter().chain(needed).chain(ChartSubject::traffic(context));
     let known = |metrics: &'static [Metric]| {
-        metrics.iter().copied().filter(|metric| value::series(cluster, *metric, None).is_some()).map(Subject::Metric)
+        metrics
+            .iter()
+            .copied()
+            .filter(|metric| value::series(cluster, *metric, None).is_some())
+            .map(ChartSubject::Metric)
     };
     let all = needed.chain(known(&[Metric::Cpu, Metric::ResponseTime, Metric::Errors])).map(|it| (it, usize::MAX));
     let mut subjects = Vec::new();
@@ -49,8 +54,10 @@ pub fn draw_story(frame: &mut Frame, area: Rect, context: &Context) {
     let has_two_rows = area.height >= 2 * MIN_HEIGHT && subjects.len() > FIRST_ROW;
     let first = if has_two_rows { FIRST_ROW.min(columns) } else { 0 };
     subjects.truncate(first + columns);
-    let traffic = Subject::traffic(context);
-    subjects.sort_by_key(|it| (Some(*it) != traffic, *it != Subject::Droplets, *it != Subject::Metric(Metric::Cpu)));
+    let traffic = ChartSubject::traffic(context);
+    subjects.sort_by_key(|it| {
+        (Some(*it) != traffic, *it != ChartSubject::Droplets, *it != ChartSubject::Metric(Metric::Cpu))
+    });
     let lower = if has_two_rows { (area.height * 4 / 9).max(MIN_HEIGHT) } else { area.height };
     let rows = Layout::vertical([Constraint::Fill(1), Constraint::Length(lower)]).areas::<2>(area);
     let (charts, fullest) =
@@ -60,7 +67,9 @@ pub fn draw_story(frame: &mut Frame, area: Rect, context: &Context) {
         for (subject, place) in subjects.iter().zip(places.iter()) {
             match subject {
                 // The mean would hide one full disk.
-                Subject::Metric(Metric::Disk) => charts.metric(frame, *place, Metric::Disk, fullest.map(|it| it.0)),
+                ChartSubject::Metric(Metric::Disk) => {
+                    charts.metric(frame, *place, Metric::Disk, fullest.map(|it| it.0))
+                }
                 subject => _ = charts.draw(frame, *place, *subject),
             }
         }
