@@ -98,6 +98,7 @@ pub struct Exit {
 
 /// A simulated cloud, and a folder to run the program in.
 pub struct Harness<'a> {
+    pub version: Version,
     setup: &'a Setup,
     api: Api,
     clock: Arc<ManualClock>,
@@ -123,12 +124,12 @@ impl<'a> Harness<'a> {
         });
         let home = tempfile::tempdir().unwrap();
         setup.write_config(&home.path().join("config.toml"));
-        Self { setup, api: Api::serve(world), clock, interceptor, checks, home }
+        Self { version: Version::This, setup, api: Api::serve(world), clock, interceptor, checks, home }
     }
 
     /// Runs the program until it ends or is killed.
     pub fn run(&self, command: &[&str]) -> Exit {
-        let mut program = program(self.home.path(), &self.api.url);
+        let mut program = program(self.version, self.home.path(), &self.api.url);
         program.args(command).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let (mut stdout, mut stderr) = {
             // The first request waits for this lock, so that there is a process to kill.
@@ -245,9 +246,18 @@ impl<'a> Harness<'a> {
     }
 }
 
+/// Which binary runs.
+#[derive(Debug, Clone, Copy)]
+pub enum Version {
+    This,
+    /// The one in `DROPSCALE_TEST_EARLIER`, if that is set.
+    Earlier,
+}
+
 /// The program with this API address, the configuration in this folder, and no other settings.
-pub fn program(home: &Path, url: &str) -> Command {
-    let mut program = Command::new(env!("CARGO_BIN_EXE_dropscale"));
+pub fn program(version: Version, home: &Path, url: &str) -> Command {
+    let earlier = std::env::var_os("DROPSCALE_TEST_EARLIER").filter(|_| matches!(version, Version::Earlier));
+    let mut program = Command::new(earlier.unwrap_or_else(|| env!("CARGO_BIN_EXE_dropscale").into()));
     program
         .env_clear()
         .env("HOME", home)

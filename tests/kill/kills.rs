@@ -4,7 +4,7 @@
 use std::fmt;
 
 use super::cases;
-use super::harness::{At, Exit, Fault, Harness};
+use super::harness::{At, Exit, Fault, Harness, Version};
 use super::setup::{self, Setup};
 
 struct Kill<'a> {
@@ -60,6 +60,30 @@ fn the_next_run_cleans_up_after_a_kill_at_any_change() {
 fn the_next_run_cleans_up_after_a_kill_at_any_request() {
     let all: Vec<Kill<'_>> = setup::ALL.iter().flat_map(all_kills).collect();
     cases::run_all("kills at any request", 12, &all, kill_and_recover);
+}
+
+/// `DROPSCALE_TEST_EARLIER=BINARY cargo test --test main -- --ignored --nocapture each_other`
+#[test]
+#[ignore = "needs an earlier version"]
+fn versions_finish_the_operations_of_each_other() {
+    for (first, second) in [(Version::Earlier, Version::This), (Version::This, Version::Earlier)] {
+        let start = |setup| {
+            let mut harness = Harness::new(setup);
+            harness.version = first;
+            harness
+        };
+        let after_each_change = |setup| {
+            let changes = start(setup).run_undisturbed().changes;
+            (1..=changes).map(move |at| Kill { setup, at: At::Change(at), is_carried_out: true })
+        };
+        let kills: Vec<Kill<'_>> = setup::RELEASED.iter().flat_map(after_each_change).collect();
+        cases::run_all(&format!("{first:?}, then {second:?}"), 12, &kills, |case| {
+            let mut harness = start(case.setup);
+            let request = kill(&harness, case)?;
+            harness.version = second;
+            harness.recover().map_err(|problem| format!("{request}\n  {problem}"))
+        });
+    }
 }
 
 /// The run that cleans up is killed as well, at any change. All pairs take half an hour, so this tries a part that has each change as the

@@ -3,14 +3,14 @@
 
 use std::fmt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
 
 use dropscale::simulator::{ApiFault, Call, Scenario, SharedWorld, World};
 
-use super::harness::program;
+use super::harness::{Version, program};
 use super::settled::unsettled_droplets;
 use super::{always, cases};
 use crate::simulated_api::{Api, SkippingClock};
@@ -80,13 +80,8 @@ impl Totals {
     }
 }
 
-/// The second watcher is the binary in `DROPSCALE_TEST_EARLIER`, if that is set.
 fn start(home: &Path, url: &str, is_second: bool) -> Child {
-    let mut program = program(home, url);
-    if let Some(binary) = std::env::var_os("DROPSCALE_TEST_EARLIER").filter(|_| is_second) {
-        let own = std::mem::replace(&mut program, Command::new(binary));
-        program.env_clear().envs(own.get_envs().filter_map(|(name, value)| Some((name, value?)))).args(own.get_args());
-    }
+    let mut program = program(if is_second { Version::Earlier } else { Version::This }, home, url);
     let program = program.args(["auto", "--watch", "--every", "1s"]);
     program.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
 }
@@ -136,7 +131,7 @@ fn watch(seed: u64, seconds: i64, totals: &Totals) -> Result<(), String> {
         if unsettled().is_empty() {
             break;
         }
-        program(home.path(), &api.url).arg("auto").output().unwrap();
+        program(Version::This, home.path(), &api.url).arg("auto").output().unwrap();
         // A watcher that was stopped while it requested a droplet leaves its lock until that expires.
         clock.skip(LOCK_EXPIRY);
     }
@@ -159,7 +154,8 @@ fn changes(world: &World) -> Vec<String> {
 }
 
 fn journal(home: &Path) -> String {
-    let history = program(home, "http://127.0.0.1:1").args(["history", "--output", "json"]).output().unwrap();
+    let history =
+        program(Version::This, home, "http://127.0.0.1:1").args(["history", "--output", "json"]).output().unwrap();
     String::from_utf8_lossy(&history.stdout).into_owned()
 }
 
