@@ -22,6 +22,7 @@ use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::logs::LogBatch;
 use crate::scaling::Order;
+use crate::text::capitalize;
 use crate::worker::{AppState, ClusterState, Command, cluster_flag};
 
 /// A page or an overlay.
@@ -160,6 +161,19 @@ impl<'a> Context<'a> {
     #[must_use]
     pub fn complete(&self, message: &str) -> String {
         adapt_advice(message, self)
+    }
+
+    /// Starts a sentence. A name at its beginning stays as it is.
+    #[must_use]
+    pub fn sentence(&self, text: &str) -> String {
+        let first = text.split([' ', ',', ':']).next().unwrap_or_default();
+        let is_named = self.cluster.observation.as_deref().is_some_and(|seen| {
+            seen.members.iter().any(|member| member.droplet.name == first)
+                || seen.snapshots.iter().any(|image| image.name == first)
+                || seen.load_balancer.as_ref().is_some_and(|balancer| balancer.name == first)
+        });
+        // A clone may be gone by now.
+        if is_named || first.ends_with(|it: char| it.is_ascii_digit()) { text.to_owned() } else { capitalize(text) }
     }
 
     /// Returns the flags that a command in the shell needs to reach this cluster.

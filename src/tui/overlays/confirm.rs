@@ -283,7 +283,7 @@ fn warnings(context: &Context, plan: &[String], kind: &OperationKind) -> Vec<Str
     let undone = (context.cluster.auto && kind.is_scaling && opposed.is_none())
         .then(|| "autoscaling is on and will undo this if the metrics ask for it".to_owned());
     let all = opposed.into_iter().chain(undone).chain(plan.iter().cloned()).chain(stale);
-    all.map(|warning| context.complete(&capitalize(&warning))).collect()
+    all.map(|warning| context.complete(&context.sentence(&warning))).collect()
 }
 
 fn describe_request(request: &ApiRequest) -> String {
@@ -295,7 +295,7 @@ fn explain_operation(context: &Context, intent: &Intent, is_chosen: bool) -> Dia
     let kind = intent.kind();
     let plan = match plan(context, intent) {
         Ok(plan) => plan,
-        Err(why) => return Dialog { title: kind.title.to_owned(), text: capitalize(&why), ..Dialog::default() },
+        Err(why) => return Dialog { title: kind.title.to_owned(), text: context.sentence(&why), ..Dialog::default() },
     };
     let (text, remarks) = plan.text.split_once("\n\n").unwrap_or((&plan.text, ""));
     let remarks = if is_chosen { "To remove another clone, select it first." } else { remarks };

@@ -14,7 +14,6 @@ use crate::next::Next;
 use crate::policy::{Policy, ScalingAction};
 use crate::release::{NextStep, ReleaseProgress};
 use crate::scaling::{OperationKind, Outcome};
-use crate::text::capitalize;
 use crate::tui::format::clock;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::view::Context;
@@ -92,7 +91,7 @@ impl Autoscaler {
         let summary = |title: &str, style, reason: String, lines| Self {
             title: title.to_owned(),
             style,
-            reason: capitalize(&reason),
+            reason: context.sentence(&reason),
             lines,
             problems: Vec::new(),
             time: None,

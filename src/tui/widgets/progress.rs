@@ -12,7 +12,6 @@ use crate::cluster::{
 };
 use crate::policy::ScalingAction;
 use crate::scaling::{CloneProgress, OperationKind, OperationState, Phase, PhaseState};
-use crate::text::capitalize;
 use crate::tui::Theme;
 use crate::tui::format::clock;
 use crate::tui::view::Context;
@@ -69,7 +68,7 @@ impl<'a> RunningOperation<'a> {
         let is_live = matches!(context.cluster.connection, ConnectionState::Live);
         let note = operation.current().and_then(|phase| phase.note.as_deref()).filter(|_| is_live);
         if let (Some(line), Some(note)) = (lines.last_mut(), note) {
-            line.push_span(Span::styled(format!("  {}", capitalize(note)), theme.label));
+            line.push_span(Span::styled(format!("  {}", context.sentence(note)), theme.label));
         }
         lines
     }

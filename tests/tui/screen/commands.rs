@@ -1,6 +1,6 @@
 //! The commands of the shell in the palette, and in advice.
 
-use dropscale::cluster::{Pause, TemporaryLimits};
+use dropscale::cluster::{Membership, Pause, TemporaryLimits};
 use dropscale::findings::{Finding, FindingKind};
 use dropscale::scaling::{Intent, Order};
 use jiff::SignedDuration;
@@ -31,6 +31,18 @@ fn a_command_with_arguments_asks_before_it_changes_anything() {
         assert_eq!(screen.press(KeyCode::Enter), [], "{line}");
         screen.expect("[ Cancel ]");
         assert_eq!(screen.keys("y"), [run(change)], "{line}");
+    }
+}
+
+#[test]
+fn a_name_that_starts_a_sentence_stays_as_it_is() {
+    for (line, start) in
+        [("limits --max 12 --until 2h", "lb-web takes only"), ("down web-base", "web-base is not removed")]
+    {
+        let mut screen = typed(Fixture::new(4), line);
+        screen.update_observation(|seen| seen.load_balancer.as_mut().unwrap().membership = Membership::ById);
+        screen.press(KeyCode::Enter);
+        screen.expect(start);
     }
 }
 
