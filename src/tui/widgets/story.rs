@@ -68,7 +68,7 @@ pub fn draw_story(frame: &mut Frame, area: Rect, context: &Context) {
             match subject {
                 // The mean would hide one full disk.
                 ChartSubject::Metric(Metric::Disk) => {
-                    charts.metric(frame, *place, Metric::Disk, fullest.map(|it| it.0))
+                    charts.metric(frame, *place, Metric::Disk, fullest.map(|it| it.0));
                 }
                 subject => _ = charts.draw(frame, *place, *subject),
             }
