@@ -8,7 +8,7 @@ use std::time::Duration;
 use dropscale::cloud::Cloud;
 use dropscale::cloud::RebootMethod::{self, Graceful, PowerCycle};
 use dropscale::cluster::{DropletId, Nonce};
-use dropscale::scaling::{Change, Intent, OperationState, Order, Outcome, Phase, Reporter};
+use dropscale::scaling::{Change, Intent, OperationState, Order, Outcome, Phase, Reporter, Selection};
 use dropscale::simulator::{ApiError, ApiFault, World};
 use dropscale::worker::Controller;
 use tokio::sync::watch;
@@ -374,6 +374,18 @@ async fn a_version_that_ignores_the_tags_does_not_remove_the_clone_after_a_kill(
         bench.serve_for(MINUTE).await;
         assert_eq!(bench.droplets(), before, "{phase:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_is_only_removed_by_name_once_its_reboot_is_finished() {
+    let bench = cluster(1, "");
+    let remove = Change::Down(Selection::Droplets(vec![bench.by_hand("web001", |_, id| DropletId(id))]));
+    bench.kill_reboot(Phase::Boot).await;
+    sleep(MINUTE * 6).await;
+    assert!(text(&bench.run(remove.clone()).await).contains("an earlier operation is unfinished (web001)"));
+    bench.run(Change::Recover).await;
+    bench.run(remove).await;
+    assert_eq!(bench.names(), [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -11,7 +11,7 @@ use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::Instant;
 
 use crate::cloud::{ApiRequest, Cloud};
-use crate::cluster::{Cost, DropletId, FailureClass, Health, Intake, Member, Role};
+use crate::cluster::{Cost, DropletId, FailureClass, Health, Intake, Member, REBOOTING_TAG, Role};
 use crate::policy::{NotRemovable, Refusal, ScalingAction};
 use crate::scaling::droplet::leave::{Removal, RemovalTerms};
 use crate::scaling::droplet::{Form, TaggedClone};
@@ -162,6 +162,9 @@ fn find_removable<'a>(id: DropletId, context: &PlanContext<'a>) -> Result<&'a Me
         Role::Guest => NotRemovable::Guest,
         Role::Clone if member.droplet.is_protected(context.spec) => NotRemovable::Protected,
         Role::Clone if member.is_draining() => NotRemovable::Draining,
+        Role::Clone if member.droplet.has_tag(REBOOTING_TAG) => {
+            return Err(Refusal::Unfinished { droplets: vec![member.droplet.name.clone()] });
+        }
         Role::Clone => return Ok(member),
     };
     Err(Refusal::NotRemovable { name: member.droplet.name.clone(), why })
