@@ -1,13 +1,14 @@
 //! Reaches droplets through the user's own OpenSSH, with their configuration, agent and jump hosts.
 //!
 //! `address` chooses a droplet's address, `client` builds the command line, and `sockets` finds a place for shared connections.
-//! `process` runs a command on a droplet, and `output` reads from it with limits. `streams` keeps one running on each droplet, and `retry`
-//! decides when it may connect again.
+//! `process` runs a command on a droplet, `output` reads from it with limits, and `proof` shows that it has ended. `streams` keeps one
+//! running on each droplet, and `retry` decides when it may connect again.
 
 mod address;
 mod client;
 mod output;
 mod process;
+mod proof;
 mod quote;
 mod retry;
 mod sockets;

@@ -10,10 +10,15 @@ use crate::text::escape;
 /// The most bytes that are kept of an output, or of one line.
 const MAX_BYTES: usize = 256 * 1024;
 
+/// How much of the end of a longer output is kept as well.
+const END_BYTES: usize = 8 * 1024;
+
 /// The start of an output.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Captured {
     bytes: Vec<u8>,
+    /// The last of the skipped bytes.
+    end: Vec<u8>,
     /// How much more there was.
     pub skipped_bytes: usize,
 }
@@ -29,6 +34,18 @@ impl Captured {
         let kept = bytes.len().min(MAX_BYTES - self.bytes.len());
         self.bytes.extend_from_slice(&bytes[..kept]);
         self.skipped_bytes += bytes.len() - kept;
+        self.end.extend_from_slice(&bytes[kept..]);
+        self.end.drain(..self.end.len().saturating_sub(END_BYTES));
+    }
+
+    /// Removes the last part that `parse` recognises at the start of some bytes. It returns the length and the meaning of that part.
+    pub(super) fn take_last<T>(&mut self, parse: impl Fn(&[u8]) -> Option<(usize, T)>) -> Option<T> {
+        let mut known = [&self.bytes[..], &self.end].concat();
+        let (start, (length, value)) = (0..known.len()).rev().find_map(|at| Some((at, parse(&known[at..])?)))?;
+        known.drain(start..start + length);
+        *self = Self { skipped_bytes: self.skipped_bytes - self.end.len(), ..Self::default() };
+        self.push(&known);
+        Some(value)
     }
 }
 

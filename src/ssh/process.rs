@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 
-use super::{Captured, LineReader, SSH_FAILED, Ssh, SshError};
+use super::{Captured, LineReader, SSH_FAILED, Ssh, SshError, proof};
 use crate::cluster::Droplet;
 
 /// Connections that have not logged in yet. From 10 on, `sshd` drops some, and all of them may pass the same jump host.
@@ -60,8 +60,13 @@ impl From<SshError> for RemoteResult {
 impl Ssh {
     /// Logs in and starts a command in the user's shell.
     pub async fn start(&self, droplet: &Droplet, command: &str) -> Result<RemoteProcess, SshError> {
+        self.log_in(droplet, format!("echo {READY}\n{command}")).await
+    }
+
+    /// Starts a script that prints [`READY`] first.
+    pub(super) async fn log_in(&self, droplet: &Droplet, script: String) -> Result<RemoteProcess, SshError> {
         let _permit = STARTING.acquire().await;
-        let (ssh, droplet, script) = (self.clone(), droplet.clone(), format!("echo {READY}\n{command}"));
+        let (ssh, droplet) = (self.clone(), droplet.clone());
         let login = async {
             let command = spawn_blocking(move || ssh.batch(&droplet, &script)).await;
             let command = command.map_err(|error| SshError::Start(error.to_string()))??;
@@ -87,18 +92,12 @@ impl Ssh {
         let started = tokio::select! {
             biased;
             () = &mut stop => Err(SshError::Interrupted),
-            started = self.start(droplet, &command.line) => started,
+            started = self.log_in(droplet, proof::request(&command.line)) => started,
         };
-        let mut process = match started {
-            Ok(process) => process,
-            Err(error) => return error.into(),
-        };
-        let (input, mut writing) = (Arc::clone(&command.input), JoinSet::new());
-        if let Some(mut pipe) = process.child.stdin.take() {
-            // A command may end without reading all of it.
-            writing.spawn(async move { pipe.write_all(&input).await });
+        match started {
+            Ok(process) => process.complete(command, stop).await,
+            Err(error) => error.into(),
         }
-        process.finish_until(command.limit, stop).await
     }
 }
 
@@ -131,6 +130,22 @@ impl RemoteProcess {
         }
     }
 
+    /// Gives a command its input, and waits for the proof of its end.
+    pub(super) async fn complete(mut self, command: &RemoteCommand, stop: impl Future<Output = ()>) -> RemoteResult {
+        let (input, mut writing) = (Arc::clone(&command.input), JoinSet::new());
+        if let Some(mut pipe) = self.child.stdin.take() {
+            // A command may end without reading all of it.
+            writing.spawn(async move { pipe.write_all(&input).await });
+        }
+        let mut result = self.finish_until(command.limit, stop).await;
+        let proved = proof::take_exit_code(&mut result.stdout);
+        result.exit = result.exit.and_then(|code| {
+            let why = "no proof that the command ran. The key may be restricted to another command";
+            proved.filter(|_| code == 0).ok_or_else(|| SshError::Refused(why.to_owned()))
+        });
+        result
+    }
+
     /// Reads the rest of the output, and waits for the end.
     pub async fn finish(self, limit: Duration) -> RemoteResult {
         self.finish_until(limit, future::pending()).await
@@ -148,7 +163,7 @@ impl RemoteProcess {
         };
         let exit = end.and_then(|(status, ..)| {
             let code = status.ok().and_then(|status| status.code()).filter(|code| *code != SSH_FAILED);
-            code.ok_or_else(|| SshError::Connection("connection lost, or exit code 255".to_owned()))
+            code.ok_or_else(|| SshError::Connection("connection lost".to_owned()))
         });
         RemoteResult { exit, stdout, stderr }
     }

@@ -153,6 +153,14 @@ impl Fleet {
         self.write(&format!("{name}/keys"), "");
     }
 
+    /// Puts these options before the key. The scripts that they name in `/usr/local/bin` are installed elsewhere.
+    pub fn restrict_key(&self, name: &str, options: &str) {
+        self.write("dropscale-probe", include_str!("../../assets/probe.sh"));
+        self.write("dropscale-dispatch", include_str!("../../assets/dispatch.sh"));
+        let options = options.replace("/usr/local/bin/", self.path("").to_str().unwrap());
+        self.write(&format!("{name}/keys"), &(options + &fs::read_to_string(self.path("key.pub")).unwrap()));
+    }
+
     fn with_connections<T>(&self, read: impl FnOnce(&Connections) -> T) -> T {
         read(self.connections.lock().unwrap().as_ref().unwrap())
     }

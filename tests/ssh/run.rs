@@ -34,6 +34,16 @@ fn equal_results_of_twenty_droplets_are_grouped_and_each_failure_is_named() {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn a_key_that_runs_another_command_is_no_success() {
+    let fleet = Fleet::start(1);
+    fleet.restrict_key("web001", r#"restrict,command="echo dropscale-ready; exit 0" "#);
+    let (code, out, _) = fleet.run(&["run", "--", "exit 255"]);
+    let why = "no proof that the command ran. The key may be restricted to another command";
+    assert_eq!((code, out), (1, format!("base: exit code 255\nweb001: {why}\n")));
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn at_most_eight_connections_start_at_once() {
     let fleet = Fleet::start(11);
     fleet.api.droplets().iter().for_each(|name| fleet.hang(name));
