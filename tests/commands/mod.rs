@@ -38,8 +38,13 @@ pub fn program(home: &Path, api: &str, arguments: &[&str]) -> Command {
         ("LOAD_BALANCER", "lb"),
         ("DIGITALOCEAN_API_URL", api),
     ];
-    command.env_clear().env("HOME", home).envs(variables).args(arguments);
+    command.env_clear().env("HOME", home).env("PATH", offline_path()).envs(variables).args(arguments);
     command
+}
+
+/// The `PATH` of this process, with an `ssh` that connects to nothing.
+pub fn offline_path() -> String {
+    format!("{}/tests/offline:{}", env!("CARGO_MANIFEST_DIR"), std::env::var("PATH").unwrap())
 }
 
 /// Runs the program. Checks that it never prints the token, and that standard output is one JSON document.

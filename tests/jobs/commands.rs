@@ -23,7 +23,7 @@ pub fn program(home: &Path, api: &Api, arguments: &[&str]) -> Command {
     command
         .env_clear()
         .env("HOME", home)
-        .env("PATH", std::env::var_os("PATH").unwrap())
+        .env("PATH", crate::commands::offline_path())
         .env("API_TOKEN", "dop_v1_0123");
     command.args(["--api-url", &api.url, "--config"]).arg(home.join("config.toml")).args(arguments);
     command
