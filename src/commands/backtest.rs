@@ -127,7 +127,7 @@ async fn replay_file(
     let has_file = environment.default_config_path().is_some_and(|path| path.exists());
     let has_config = has_file || global.flags.config.is_some() || environment.variable("CLUSTER_TAG").is_some();
     let (config, (price, past)) = if has_config {
-        let config = config::load(&global.flags, environment)?;
+        let config = config::load_ignoring_hooks(&global.flags, environment)?;
         (config, read_droplets(Session::open(global, environment, console), console).await)
     } else {
         console.note("No configuration found: using the settings that `dropscale init` writes");

@@ -70,7 +70,8 @@ fn flags() -> Flags {
 }
 
 fn clusters() -> Vec<CompletionCandidate> {
-    let config = config::load(&Flags { any_cluster: true, cluster: None, ..flags() }, &Environment::current());
+    let config =
+        config::load_ignoring_hooks(&Flags { any_cluster: true, cluster: None, ..flags() }, &Environment::current());
     let clusters = config.into_iter().flat_map(|config| config.clusters);
     clusters.map(|cluster| CompletionCandidate::new(&cluster.spec.name)).collect()
 }
@@ -79,7 +80,7 @@ fn clusters() -> Vec<CompletionCandidate> {
 fn droplets(is_wanted: fn(Role) -> bool) -> Vec<CompletionCandidate> {
     let (flags, environment) = (flags(), Environment::current());
     let read = async {
-        let config = config::load(&flags, &environment)?;
+        let config = config::load_ignoring_hooks(&flags, &environment)?;
         let token = config::token(&flags, &environment)?;
         let client = Client::new(ClientOptions::new(config.api_url.clone(), token.secret))?;
         let spec = &config.cluster().spec;

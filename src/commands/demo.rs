@@ -70,7 +70,7 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
     };
     // With `--config` the demo uses the keys, columns and mouse setting of that configuration.
     let options = match &global.flags.config {
-        Some(_) => interface::with_config(&config::load(&global.flags, environment)?, options),
+        Some(_) => interface::with_config(&config::load_ignoring_hooks(&global.flags, environment)?, options),
         None => options,
     };
     let handle = interface::start(&runtime, Arc::new(client), setup);

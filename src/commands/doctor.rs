@@ -106,10 +106,11 @@ async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
             Err(_) => {}
         }
     }
+    let is_local = client.hooks().of_cluster(&cluster.spec.name).remote_drain.is_none();
     let program = Program {
         missing_scopes,
         ssh_keys,
-        missing_drain: cluster.spec.clone.drain.first().filter(|program| !is_executable(program)).cloned(),
+        missing_drain: cluster.spec.clone.drain.first().filter(|program| is_local && !is_executable(program)).cloned(),
         clock_offset: client.clock().offset(),
         usage: client.usage(),
         has_default_thresholds: !cluster.settings.iter().any(|setting| is_chosen(&setting.key, &setting.origin)),

@@ -85,7 +85,7 @@ pub async fn run(
     console: Console,
 ) -> Result<Exit, Failure> {
     let flags = global.flags.clone();
-    let config = config::load(&flags, environment).inspect_err(|errors| {
+    let config = config::load_ignoring_hooks(&flags, environment).inspect_err(|errors| {
         console.warn(&format!("showing only the journal, because the configuration is invalid: {errors}"));
     });
     let cluster = config.as_ref().map(|config| config.cluster().spec.name.clone()).ok().or(flags.cluster);

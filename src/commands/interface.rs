@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
 use crate::cloud::Cloud;
-use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, current_value};
+use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, ProgramConfig, current_value};
 use crate::program::cluster_flags::ClusterFlags;
 use crate::program::config_watch::{ConfigWatch, keep_identity};
 use crate::program::console::{Console, Style, safe};
@@ -109,7 +109,13 @@ fn show_clusters(
     let handle = start(&runtime, Arc::clone(&session.client), setup);
     repeat_warnings(&handle, config, global, environment);
     let flags = Flags { any_cluster: true, ..global.flags.clone() };
-    runtime.spawn(follow_configuration(config.clone(), flags, environment.clone(), handle.commands.clone(), options));
+    let (environment, hooks) = (environment.clone(), Arc::clone(&session.hooks));
+    let reload = move || {
+        let new = ProgramConfig::load(&flags, &environment)?;
+        hooks.configure(&new.config.ssh, &new.hooks);
+        Ok(new.config)
+    };
+    runtime.spawn(follow_configuration(config.clone(), reload, handle.commands.clone(), options));
     show(runtime, &handle, shown)
 }
 
@@ -127,8 +133,7 @@ fn repeat_warnings(handle: &Handle, config: &Config, global: &Global, environmen
 /// Applies changes of the configuration file while the interface is open.
 async fn follow_configuration(
     mut config: Config,
-    flags: Flags,
-    environment: Environment,
+    reload: impl Fn() -> Result<Config, ConfigErrors>,
     commands: mpsc::Sender<Command>,
     options: watch::Sender<Options>,
 ) {
@@ -138,7 +143,7 @@ async fn follow_configuration(
         if !watch.is_changed() {
             continue;
         }
-        for command in apply_configuration(&mut config, config::load(&flags, &environment), &options) {
+        for command in apply_configuration(&mut config, reload(), &options) {
             // The interface is closing.
             let _ = commands.send(command).await;
         }

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use toml::Value;
 
-use super::field::{Field, Section, duration, flag, is_name, list, name_or_id, program, text};
+use super::field::{Field, Section, duration, flag, is_name, list, name_or_id, text};
 use super::file::read_text;
+use super::hooks::{ClonePrograms, read_hooks};
 use super::input::{Input, Setting};
 use super::logs::log_source;
 use super::policy::{check_policy, read_policy};
@@ -16,6 +17,7 @@ use crate::cluster::{
     CloneSpec, ClusterSpec, MAX_TAG_LENGTH, Metric, Timing, check_prefix, clone_number, format_duration,
     is_reserved_tag, ownership_tag,
 };
+use crate::hook::CloneHooks;
 use crate::policy::{ForecastMode, Policy};
 
 /// The most bytes that DigitalOcean accepts as user data.
@@ -23,7 +25,7 @@ const MAX_USER_DATA_BYTES: u64 = 64 * 1024;
 
 pub static CLUSTER: Section =
     Section { name: "", in_cluster: true, doc: "One table for each cluster. Replace `NAME` with any name." };
-static CLONE: Section =
+pub static CLONE: Section =
     Section { name: "clone", in_cluster: true, doc: "How new clones differ from the base droplet." };
 static TIMING: Section = Section {
     name: "timing",
@@ -46,7 +48,11 @@ pub struct ClusterConfig {
 
 /// Reads the settings of a cluster. `resolve` turns a configured path into one that can be opened. The result is only valid
 /// if `input` has no problems afterwards.
-pub fn read_cluster(name: &str, input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> ClusterConfig {
+pub fn read_cluster(
+    name: &str,
+    input: &mut Input<'_>,
+    resolve: &dyn Fn(&str) -> PathBuf,
+) -> (ClusterConfig, CloneHooks) {
     let tag = input.read(
         &CLUSTER,
         text("tag", "a name of letters, digits, '_', '-' and ':'", is_tag).variable("CLUSTER_TAG").example("web"),
@@ -90,7 +96,7 @@ pub fn read_cluster(name: &str, input: &mut Input<'_>, resolve: &dyn Fn(&str) ->
     );
     let logs = logs.unwrap_or_default();
     let mut policy = read_policy(input, resolve);
-    let clone = read_clone(input, resolve);
+    let (clone, hooks) = read_clone(input, resolve);
     policy.release = read_release(input);
     let mut timing = read_timing(input);
     adapt_defaults(input, &mut timing, &mut policy);
@@ -102,7 +108,7 @@ pub fn read_cluster(name: &str, input: &mut Input<'_>, resolve: &dyn Fn(&str) ->
     check_spec(input, &spec);
     check_intake(input, &spec, &policy);
     check_policy(input, &policy, &spec.timing, &spec.name);
-    ClusterConfig { spec: Arc::new(spec), policy: Arc::new(policy), auto, settings: input.settings.clone() }
+    (ClusterConfig { spec: Arc::new(spec), policy: Arc::new(policy), auto, settings: input.settings.clone() }, hooks)
 }
 
 pub const fn seconds(seconds: u64) -> Duration {
@@ -129,7 +135,7 @@ fn names(name: &'static str, expects: &str) -> Field<Vec<String>> {
     list(name, expects, item).default(Vec::<Value>::new())
 }
 
-fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> CloneSpec {
+fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (CloneSpec, CloneHooks) {
     const AS_BASE: &str = "same as the base droplet";
     let slug = |name, expects| {
         let is_slug =
@@ -188,14 +194,14 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Clone
         list("extra_tags", "a list of tags", extra_tag).default(Vec::<Value>::new()).example(vec!["env:production"]),
         "Tags in addition to the cluster's tag.",
     );
-    let (check, drain, drain_timeout) = read_programs(input);
+    let (ClonePrograms { check, drain, drain_timeout }, hooks) = read_hooks(input);
     let user_data = user_data_file.and_then(|path| {
         let path = resolve(&path);
         read_text(&path, MAX_USER_DATA_BYTES)
             .map_err(|error| input.problem("clone.user_data_file", format!("cannot use {}: {error}", path.display())))
             .ok()
     });
-    CloneSpec {
+    let clone = CloneSpec {
         size,
         fallback_sizes,
         region,
@@ -210,27 +216,8 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Clone
         check,
         drain,
         drain_timeout,
-    }
-}
-
-/// Returns the programs that check and drain a clone, and the timeout of the latter.
-fn read_programs(input: &mut Input<'_>) -> (Vec<String>, Vec<String>, Duration) {
-    let check = input.read(
-        &CLONE,
-        program("check").optional("none").example(vec!["/usr/local/bin/check-droplet"]),
-        "A program that checks each new droplet before it gets requests. docs/production.md explains it. Without a load balancer, it is repeated as the health check.",
-    );
-    let drain = input.read(
-        &CLONE,
-        program("drain").optional("none").example(vec!["/usr/local/bin/drain-worker"]),
-        "Without a load balancer: a program that stops a droplet from taking jobs, and succeeds once it is idle. docs/workers.md explains it.",
-    );
-    let drain_timeout = input.read(
-        &CLONE,
-        duration("drain_timeout", seconds(1)..=DAY * 30).default(format_duration(CloneSpec::default().drain_timeout)),
-        "Report a droplet that is not idle after this time, and stop automatic removals. It is not removed while it is busy.",
-    );
-    (check.unwrap_or_default(), drain.unwrap_or_default(), drain_timeout)
+    };
+    (clone, hooks)
 }
 
 /// Reports settings that need a load balancer in a cluster without one, and the other way round.

@@ -208,19 +208,6 @@ pub fn list<T: PartialEq + 'static>(
     })
 }
 
-/// A program, or a list of a program and its arguments. Those are never shown, since they may contain a secret.
-pub fn program(name: &'static str) -> Field<Vec<String>> {
-    Field::new(name, "a program, or a list of a program and its arguments", |value| {
-        let words = parse_program(value);
-        match words.as_deref() {
-            Some([program, _, ..]) => *value = format!("{program} (arguments hidden)").into(),
-            None if value.as_array().is_some_and(|words| !words.is_empty()) => *value = "(hidden)".into(),
-            _ => {}
-        }
-        words.ok_or_else(String::new)
-    })
-}
-
 /// Parses a program, or a list of a program and its arguments.
 pub fn parse_program(value: &Value) -> Option<Vec<String>> {
     let words = match value {

@@ -18,6 +18,7 @@ use super::renamed::rename_settings;
 use super::structure;
 use crate::cloud::digitalocean::ApiUrl;
 use crate::column::Column;
+use crate::hook::CloneHooks;
 use crate::keymap::Keymap;
 use crate::ssh::Ssh;
 use crate::suggest::did_you_mean;
@@ -28,7 +29,7 @@ pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
 #[derive(Debug, Clone, PartialEq)]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct Config {
-    /// The clusters, in the order of the file. There is at least one, except from [`load_existing`].
+    /// The clusters, in the order of the file. There is at least one, except from [`super::load_existing`].
     pub clusters: Vec<ClusterConfig>,
     /// The index of the selected cluster. `None` if there are several and none had to be selected.
     pub chosen: Option<usize>,
@@ -78,21 +79,52 @@ impl Config {
     }
 }
 
-/// Loads the configuration. Flags override environment variables, and these override the file.
-pub fn load(flags: &Flags, environment: &Environment) -> Result<Config, ConfigErrors> {
-    let default = || environment.default_config_path().filter(|path| path.exists());
-    let Some(path) = flags.config.clone().or_else(default) else {
-        return read("", None, flags, environment, true);
-    };
-    read(&read_file(&path)?, Some(&path), flags, environment, true)
+/// A configuration with the settings that [`Config`] has no field for.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct ProgramConfig {
+    pub config: Config,
+    /// By the name of the cluster.
+    pub hooks: BTreeMap<String, CloneHooks>,
 }
 
-/// Returns the settings if they are valid and contain no cluster. Otherwise [`load`] has the clusters or the mistakes.
+impl ProgramConfig {
+    /// Flags override environment variables, and these override the file.
+    pub fn load(flags: &Flags, environment: &Environment) -> Result<Self, ConfigErrors> {
+        let default = || environment.default_config_path().filter(|path| path.exists());
+        let Some(path) = flags.config.clone().or_else(default) else {
+            return read("", None, flags, environment, true);
+        };
+        read(&read_file(&path)?, Some(&path), flags, environment, true)
+    }
+
+    /// Loads the configuration to which a cluster will be added.
+    pub fn load_existing(flags: &Flags, environment: &Environment) -> Result<Self, ConfigErrors> {
+        let variables: Vec<String> = cluster_variables().filter_map(|field| field.variable).collect();
+        let environment = environment.without(&variables);
+        let flags = Flags { cluster: None, any_cluster: true, ..flags.clone() };
+        let path = flags.config.clone().or_else(|| environment.default_config_path());
+        let text = path.as_deref().filter(|path| path.exists()).map(read_file).transpose()?;
+        read(&text.unwrap_or_default(), path.as_deref(), &flags, &environment, false)
+    }
+
+    /// Reads a configuration without flags and environment variables.
+    pub fn parse(text: &str, file_name: &str) -> Result<Self, ConfigErrors> {
+        read(text, Some(Path::new(file_name)), &Flags::default(), &Environment::default(), true)
+    }
+}
+
+/// Loads the configuration for a command that runs no hook.
+pub(crate) fn load_ignoring_hooks(flags: &Flags, environment: &Environment) -> Result<Config, ConfigErrors> {
+    Ok(ProgramConfig::load(flags, environment)?.config)
+}
+
+/// Returns the settings if they are valid and contain no cluster. Otherwise [`ProgramConfig::load`] has the clusters or the mistakes.
 pub(crate) fn load_without_cluster(flags: &Flags, environment: &Environment) -> Option<Config> {
     let path = flags.config.clone().or_else(|| environment.default_config_path().filter(|path| path.exists()));
     let text = path.as_deref().map(read_file).transpose().ok()?;
     read(&text.unwrap_or_default(), path.as_deref(), flags, environment, false)
         .ok()
+        .map(|loaded| loaded.config)
         .filter(|config| config.clusters.is_empty())
 }
 
@@ -101,22 +133,6 @@ fn read_file(path: &Path) -> Result<String, ConfigError> {
         let advice = if path.exists() { "" } else { ". `dropscale init` creates a configuration file" };
         ConfigError::general(format!("cannot read {}: {error}{advice}", path.display()))
     })
-}
-
-/// Loads the configuration to which a cluster will be added. There may be no cluster yet, and no file. Environment variables
-/// that configure a cluster are ignored.
-pub fn load_existing(flags: &Flags, environment: &Environment) -> Result<Config, ConfigErrors> {
-    let variables: Vec<String> = cluster_variables().filter_map(|field| field.variable).collect();
-    let environment = environment.without(&variables);
-    let flags = Flags { cluster: None, any_cluster: true, ..flags.clone() };
-    let path = flags.config.clone().or_else(|| environment.default_config_path());
-    let text = path.as_deref().filter(|path| path.exists()).map(read_file).transpose()?;
-    read(&text.unwrap_or_default(), path.as_deref(), &flags, &environment, false)
-}
-
-/// Reads a configuration without flags and environment variables. `file_name` appears in error messages.
-pub fn parse_str(text: &str, file_name: &str) -> Result<Config, ConfigErrors> {
-    read(text, Some(Path::new(file_name)), &Flags::default(), &Environment::default(), true)
 }
 
 /// Describes all settings, in the order of the documentation.
@@ -144,7 +160,7 @@ fn read(
     flags: &Flags,
     environment: &Environment,
     needs_cluster: bool,
-) -> Result<Config, ConfigErrors> {
+) -> Result<ProgramConfig, ConfigErrors> {
     let name = path.map(Path::to_string_lossy).unwrap_or_default();
     let file = SourceFile::new(&name, text);
     let (mut root, syntax_errors) = DeTable::parse_recoverable(text);
@@ -162,10 +178,13 @@ fn read(
     let may_choose_none = flags.any_cluster && !configures_cluster(environment);
     config.chosen = choose(&tables, default_cluster.as_deref(), may_choose_none, &mut input);
     let folder = path.and_then(Path::parent).unwrap_or(Path::new(""));
+    let mut hooks = BTreeMap::new();
     for (index, ClusterTable { name, origin, table }) in tables.into_iter().enumerate() {
         let variables = (config.selected() == index).then_some(environment);
         let mut cluster_input = Input::new(&file, table, origin, variables);
-        config.clusters.push(read_cluster(&name, &mut cluster_input, &|path| environment.resolve(path, folder)));
+        let (cluster, its_hooks) = read_cluster(&name, &mut cluster_input, &|path| environment.resolve(path, folder));
+        config.clusters.push(cluster);
+        hooks.insert(name, its_hooks);
         input.problems.append(&mut cluster_input.problems);
         input.warnings.append(&mut cluster_input.warnings);
     }
@@ -174,7 +193,9 @@ fn read(
     if !input.problems.is_empty() {
         return Err(ConfigErrors::new(input.problems));
     }
-    Ok(Config { file: path.map(Path::to_owned), warnings: input.warnings, settings: input.settings, ..config })
+    let config =
+        Config { file: path.map(Path::to_owned), warnings: input.warnings, settings: input.settings, ..config };
+    Ok(ProgramConfig { config, hooks })
 }
 
 /// Returns the clusters of the file. Without any, the environment variables can configure one.

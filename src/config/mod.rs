@@ -1,6 +1,6 @@
 //! The configuration: a TOML file, environment variables and flags.
 //!
-//! `cluster`, `policy` and `global` declare the settings. Each declaration is used to read the value, to show it in `info`, and to
+//! `cluster`, `policy`, `hooks` and `global` declare the settings. Each declaration is used to read the value, to show it in `info`, and to
 //! write the example file and docs/configuration.md. `input` finds the values, `field` holds the types of settings, `moment` parses times,
 //! `renamed` maps names of earlier versions to current ones, `structure` reports unknown names, and `load` puts everything together.
 //! `token`, `doctl` and `env_file` find the API token, and `permissions` checks who else can
@@ -16,6 +16,7 @@ mod field;
 mod file;
 mod flags;
 mod global;
+mod hooks;
 mod input;
 mod load;
 mod logs;
@@ -27,6 +28,7 @@ mod permissions;
 mod policy;
 mod problem;
 mod release;
+mod released;
 mod renamed;
 mod schedule;
 mod structure;
@@ -41,13 +43,14 @@ pub use file::read_text;
 pub use flags::Flags;
 pub(crate) use global::api_url_warning;
 pub use input::Setting;
-pub(crate) use load::load_without_cluster;
-pub use load::{Config, fields, load, load_existing, parse_str};
+pub use load::{Config, fields};
+pub(crate) use load::{ProgramConfig, load_ignoring_hooks, load_without_cluster};
 pub use moment::Moment;
 pub use new_cluster::NewCluster;
 pub use notify::{Notify, NotifyEvent, Receiver, SecretUrl};
 pub use permissions::warn_if_readable;
 pub use problem::{ConfigError, ConfigErrors, Origin, Place};
+pub use released::{load, load_existing, parse_str};
 pub use renamed::current_value;
 pub(crate) use token::team_warning;
 pub use token::{Token, TokenError, token};

@@ -17,8 +17,8 @@ const RECOMMENDED_CPU_TARGET: i64 = 60;
 
 /// What a cluster without a load balancer usually needs.
 const JOB_EXAMPLES: [(&str, &str); 4] = [
-    (r#"clone.drain = "/usr/local/bin/drain-worker""#, "Stops a worker, and succeeds once it is idle."),
-    (r#"clone.check = "/usr/local/bin/check-worker""#, "Succeeds while a worker is healthy."),
+    (r#"clone.drain = { ssh = "systemctl stop worker" }"#, "Stops a worker, and succeeds once it is idle."),
+    (r#"clone.check = { ssh = "systemctl is-active worker" }"#, "Succeeds while a worker is healthy."),
     (r#"metrics.backlog.command = "/usr/local/bin/count-jobs""#, "Prints the number of waiting and running jobs."),
     ("metrics.backlog.per_droplet = 8", "How many of them need one droplet."),
 ];

@@ -34,7 +34,8 @@ impl LiveSource for Ssh {
 /// Reports samples until the connection fails. Only one request is pending at a time.
 async fn connect(ssh: &Ssh, droplet: &Droplet, sink: &mut LiveSink) -> Result<Infallible, SshError> {
     let script: Vec<&str> = PROBE.lines().map(str::trim).filter(|line| !line.starts_with('#')).collect();
-    let command = format!("exec {}", join_for_any_shell(&["sh", "-c", &script.join("\n")]));
+    // `assets/dispatch.sh` recognises the request by its comment, and runs the probe that is installed.
+    let command = format!("# dropscale-probe\nexec {}", join_for_any_shell(&["sh", "-c", &script.join("\n")]));
     let (mut probe, mut parser) = (ssh.start_stream(droplet, &command).await?, ProbeParser::default());
     let mut useless = 0;
     while useless < MAX_RESPONSES_WITHOUT_SAMPLE {

@@ -46,7 +46,6 @@ use health::Checked;
 use jiff::Timestamp;
 use memory::MemoryTotals;
 use own_check::OwnChecks;
-pub(crate) use own_check::call_for;
 pub use past::{Capacity, PastTraffic, read_past_traffic};
 use resolve::NameCache;
 pub use resolve::find_image;

@@ -13,11 +13,8 @@ use tokio::time::timeout;
 use super::Observer;
 use super::health::Checked;
 use crate::cloud::Cloud;
-use crate::cluster::{Droplet, DropletId, Health, Member, Observation, Problem, elapsed};
-use crate::hook::{HookCall, HookError};
-
-/// How long one run may take.
-const LONGEST_RUN: Duration = Duration::from_secs(30);
+use crate::cluster::{ClusterSpec, Droplet, DropletId, Health, Member, Observation, Problem, elapsed};
+use crate::hook::{CloneCall, HookError};
 
 const PARALLEL_CHECKS: usize = 32;
 
@@ -26,23 +23,6 @@ const GRACE: Duration = Duration::from_secs(1);
 
 /// The health of a droplet is unknown if its last check ended this long ago.
 const MAX_AGE: Duration = Duration::from_secs(300);
-
-/// Returns the call of one of the user's programs for a droplet.
-pub fn call_for(droplet: &Droplet, words: &[String]) -> HookCall {
-    let address = |is_public| {
-        let found = droplet.addresses.iter().find(|address| address.public == is_public);
-        found.map_or_else(String::new, |address| address.ip.clone())
-    };
-    let image = droplet.image.as_ref().map_or_else(String::new, |image| image.name.clone());
-    let variables = vec![
-        ("DROPSCALE_DROPLET", droplet.name.clone()),
-        ("DROPSCALE_DROPLET_ID", droplet.id.to_string()),
-        ("DROPSCALE_PUBLIC_IP", address(true)),
-        ("DROPSCALE_PRIVATE_IP", address(false)),
-        ("DROPSCALE_SNAPSHOT", image),
-    ];
-    HookCall { words: words.to_vec(), variables, limit: LONGEST_RUN, has_output: false }
-}
 
 /// The end of the check of one droplet.
 struct CheckResult {
@@ -69,16 +49,17 @@ impl Default for OwnChecks {
 
 impl OwnChecks {
     /// Starts the check of a droplet, unless it is still running.
-    fn start(&mut self, cloud: &impl Cloud, droplet: DropletId, call: HookCall) {
-        if !self.running.insert(droplet) {
+    fn start(&mut self, cloud: &impl Cloud, spec: &ClusterSpec, droplet: &Droplet) {
+        if !self.running.insert(droplet.id) {
             return;
         }
         let (hooks, clock, places) = (cloud.hooks(), cloud.clock().clone(), Arc::clone(&self.places));
+        let (call, droplet) = (CloneCall::check(&*hooks, spec, droplet), droplet.id);
         self.tasks.spawn(async move {
             let _place = places.acquire().await;
             // As with a load balancer, one failure does not make a droplet unhealthy.
-            let result = match hooks.run(call.clone()).await {
-                Err(HookError::Failed { .. }) => hooks.run(call).await,
+            let result = match hooks.run_for(call.clone()).await.result {
+                Err(HookError::Failed { .. }) => hooks.run_for(call).await.result,
                 result => result,
             };
             CheckResult { droplet, at: clock.now(), error: result.err() }
@@ -130,7 +111,7 @@ impl<C: Cloud> Observer<C> {
         for droplet in &checked {
             let last = self.health.get(&droplet.id);
             if last.is_none_or(|last| elapsed(last.at, observation.at) >= self.spec.timing.poll / 2) {
-                self.own_checks.start(&*self.cloud, droplet.id, call_for(droplet, &self.spec.clone.check));
+                self.own_checks.start(&*self.cloud, &self.spec, droplet);
             }
         }
         let results = self.own_checks.wait_for_results().await;

@@ -13,12 +13,13 @@ use super::request_cache::RequestCache;
 use crate::cloud::ConsistentCloud;
 use crate::cloud::digitalocean::{Client, ClientOptions, TokenSource};
 use crate::cluster::{ClusterSpec, Metric, Nonce, Observation};
-use crate::config::{self, Config, Environment, Flags, Token};
+use crate::config::{self, Config, Environment, Flags, ProgramConfig, Token};
 use crate::journal::{Author, JournalWriter};
 use crate::observe::{MetricSelection, Observer};
 use crate::policy::{ForecastMode, Policy};
 use crate::program::options::Global;
 use crate::scaling::Nonces;
+use crate::ssh::ConfiguredHooks;
 use crate::worker::Controller;
 
 /// How long threads may take to end after the command.
@@ -35,6 +36,8 @@ pub struct Session {
     pub client: Arc<Client>,
     /// The client for changes. The observers and controllers of this session show them.
     pub cloud: Arc<ConsistentCloud<Client>>,
+    /// The programs that the client runs. A changed configuration has to be passed on to them.
+    pub hooks: Arc<ConfiguredHooks>,
     /// With `--dry-run`, requests are printed instead of sent.
     pub dry_run: bool,
     /// Flags to append to suggested commands, so that they reach the same cluster.
@@ -56,8 +59,11 @@ impl Session {
 
     /// `flags` replace those in `global`.
     fn open_with(flags: &Flags, global: &Global, environment: &Environment, console: Console) -> Result<Self, Failure> {
-        let config = config::load(flags, environment)?;
+        let ProgramConfig { config, hooks: of_clusters } = ProgramConfig::load(flags, environment)?;
         let (client, token_origin) = connect(&config, config::token(flags, environment)?, flags, environment, console)?;
+        let hooks = Arc::new(ConfiguredHooks::default());
+        hooks.configure(&config.ssh, &of_clusters);
+        let client = Arc::new(client.with_hooks(hooks.clone()));
         let state_folder = environment.state_folder();
         let cache = |folder| RequestCache::new(folder, &config.api_url.to_string(), &config.cluster().spec);
         let request_cache = state_folder.as_deref().map(cache);
@@ -66,7 +72,7 @@ impl Session {
         let command_flags = ClusterFlags::new(global, &config);
         let dry_run = global.dry_run;
         let cloud = Arc::new(ConsistentCloud::new(Arc::clone(&client), &config.cluster().spec.timing));
-        Ok(Self { config, token_origin, client, cloud, dry_run, command_flags, journal_writer, request_cache })
+        Ok(Self { config, token_origin, client, cloud, hooks, dry_run, command_flags, journal_writer, request_cache })
     }
 
     /// The journal writer, unless the journal is off.

@@ -49,8 +49,8 @@ impl Unconfigured {
     /// Opens the account without its clusters, whether or not any are configured.
     pub fn ignoring_clusters(global: &Global, environment: &Environment, console: Console) -> Result<Self, Failure> {
         let flags = &Flags { any_cluster: true, ..global.flags.clone() };
-        let config =
-            config::load_without_cluster(flags, environment).map_or_else(|| config::load(flags, environment), Ok)?;
+        let config = config::load_without_cluster(flags, environment)
+            .map_or_else(|| config::load_ignoring_hooks(flags, environment), Ok)?;
         let config = Config { clusters: Vec::new(), chosen: None, ..config };
         let (client, _) = connect(&config, config::token(flags, environment)?, flags, environment, console)?;
         Ok(Self { config, client })

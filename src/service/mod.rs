@@ -26,7 +26,7 @@ use self::clusters::Clusters;
 use self::notify::Notifier;
 use self::server::Server;
 use self::supervisor::{Heartbeat, ReloadRequests};
-use crate::config::{self, Config, Environment, Flags};
+use crate::config::{Config, Environment, Flags, ProgramConfig};
 use crate::program::config_watch::{ConfigWatch, keep_identity};
 use crate::program::console::Console;
 use crate::program::diagnostics;
@@ -79,7 +79,7 @@ pub async fn run(
             () = console.closed() => break,
             () = reloads.receive() => {
                 supervisor::notify("RELOADING=1");
-                if let Some(new) = read_config(args, global, environment) {
+                if let Some(new) = read_config(args, global, environment, &session) {
                     if new.api_url != session.config.api_url {
                         tracing::warn!("Restart dropscale to use the new api_url");
                     }
@@ -89,7 +89,7 @@ pub async fn run(
                 supervisor::notify("READY=1");
             }
             _ = checks.tick() => {
-                if watch.is_changed() && let Some(mut new) = read_config(args, global, environment) {
+                if watch.is_changed() && let Some(mut new) = read_config(args, global, environment, &session) {
                     let waiting = keep_identity(&mut new, &config);
                     if !waiting.is_empty() {
                         tracing::warn!("Reload or restart dropscale to use the new {}", waiting.join(", "));
@@ -133,10 +133,11 @@ fn apply(new: Config, config: &mut Config, clusters: &mut Clusters<'_>, notifier
 }
 
 /// Reads the configuration again. An invalid one changes nothing.
-fn read_config(args: &AutoArgs, global: &Global, environment: &Environment) -> Option<Config> {
+fn read_config(args: &AutoArgs, global: &Global, environment: &Environment, session: &Session) -> Option<Config> {
     let flags = Flags { any_cluster: args.all, ..global.flags.clone() };
-    match config::load(&flags, environment) {
-        Ok(config) => {
+    match ProgramConfig::load(&flags, environment) {
+        Ok(ProgramConfig { config, hooks }) => {
+            session.hooks.configure(&config.ssh, &hooks);
             config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
             Some(config)
         }

@@ -2,10 +2,11 @@
 //!
 //! `address` chooses a droplet's address, `client` builds the command line, and `sockets` finds a place for shared connections.
 //! `process` runs a command on a droplet, `output` reads from it with limits, and `proof` shows that it has ended. `streams` keeps one
-//! running on each droplet, and `retry` decides when it may connect again.
+//! running on each droplet, and `retry` decides when it may connect again. `hooks` runs the programs of the configuration.
 
 mod address;
 mod client;
+mod hooks;
 mod output;
 mod process;
 mod proof;
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 pub use address::{AddressChoice, check_running};
 pub use client::Ssh;
+pub(crate) use hooks::ConfiguredHooks;
 pub use output::{Captured, LineReader};
 pub(crate) use process::RemoteCommand;
 pub use process::{RemoteProcess, RemoteResult};

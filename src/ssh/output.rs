@@ -30,6 +30,12 @@ impl Captured {
         String::from_utf8_lossy(&self.bytes).lines().map(|line| escape(line).into_owned()).collect()
     }
 
+    /// Returns its last lines.
+    pub(super) fn end(&self) -> String {
+        let known = [&self.bytes[..], &self.end].concat();
+        String::from_utf8_lossy(&known[known.len().saturating_sub(END_BYTES / 2)..]).into_owned()
+    }
+
     pub(super) fn push(&mut self, bytes: &[u8]) {
         let kept = bytes.len().min(MAX_BYTES - self.bytes.len());
         self.bytes.extend_from_slice(&bytes[..kept]);

@@ -60,7 +60,7 @@ impl From<SshError> for RemoteResult {
 impl Ssh {
     /// Logs in and starts a command in the user's shell.
     pub async fn start(&self, droplet: &Droplet, command: &str) -> Result<RemoteProcess, SshError> {
-        self.log_in(droplet, format!("echo {READY}\n{command}")).await
+        self.log_in(droplet, after_ready(command)).await
     }
 
     /// Starts a script that prints [`READY`] first.
@@ -167,6 +167,11 @@ impl RemoteProcess {
         });
         RemoteResult { exit, stdout, stderr }
     }
+}
+
+/// Returns the script that reports the login, and then runs a command.
+pub(super) fn after_ready(command: &str) -> String {
+    format!("echo {READY}\n{command}")
 }
 
 /// `ssh` has one exit code for all failures, so only its message tells them apart.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
+use super::process::after_ready;
 use super::{RemoteProcess, Ssh, SshError};
 use crate::cluster::{Droplet, DropletId};
 
@@ -35,14 +36,23 @@ pub fn retry_logins() {
 }
 
 impl Ssh {
-    /// Like [`Self::start`]. During the pause after a failure, returns that failure without connecting.
+    /// Like [`Self::start`], but with pauses after failures.
     pub(crate) async fn start_stream(&self, droplet: &Droplet, command: &str) -> Result<RemoteProcess, SshError> {
+        self.log_in_unless_paused(droplet, after_ready(command)).await
+    }
+
+    /// During the pause after a failure, returns that failure without connecting.
+    pub(super) async fn log_in_unless_paused(
+        &self,
+        droplet: &Droplet,
+        script: String,
+    ) -> Result<RemoteProcess, SshError> {
         let gate = Arc::clone(gates().entry(droplet.id).or_default());
         let mut failure = gate.lock().await;
         if let Some((error, _)) = failure.as_ref().filter(|(_, until)| Instant::now() < *until) {
             return Err(error.clone());
         }
-        self.start(droplet, command).await.inspect_err(|error| {
+        self.log_in(droplet, script).await.inspect_err(|error| {
             let pause = if matches!(error, SshError::Refused(_)) { PAUSE_AFTER_REFUSAL } else { PAUSE_AFTER_FAILURE };
             *failure = Some((error.clone(), Instant::now() + pause));
         })

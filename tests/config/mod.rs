@@ -458,3 +458,15 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_program_that_uses_the_library_never_gets_a_configuration_without_its_hooks() {
+    let cluster = crate::jobs::configuration("target.cpu = 60\nclone.drain = { ssh = 'systemctl stop worker' }");
+    let errors = dropscale::config::parse_str(&cluster, "config.toml").unwrap_err().to_string();
+    assert!(errors.contains("only the dropscale program can run"), "{errors}");
+    for mistake in ["{ ssh = '' }", "{ ssh = ['secret'] }", "{ ssh = 'secret', user = 'me' }", "{ shh = 'secret' }"] {
+        let cluster = crate::jobs::configuration(&format!("clone.drain = {mistake}"));
+        let errors = dropscale::config::parse_str(&cluster, "config.toml").unwrap_err().to_string();
+        assert!(errors.contains(r#"or { ssh = "COMMAND" }, not a table"#) && !errors.contains("secret"), "{errors}");
+    }
+}

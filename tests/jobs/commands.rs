@@ -20,11 +20,7 @@ pub const QUICK: &str = "timing = { poll = '1s', metrics_step = '1s', lock_settl
 /// The program with the configuration in this folder.
 pub fn program(home: &Path, api: &Api, arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
-    command
-        .env_clear()
-        .env("HOME", home)
-        .env("PATH", crate::commands::offline_path())
-        .env("API_TOKEN", "dop_v1_0123");
+    command.env_clear().env("HOME", home).env("PATH", crate::commands::offline_path()).env("API_TOKEN", "dop_v1_0123");
     command.args(["--api-url", &api.url, "--config"]).arg(home.join("config.toml")).args(arguments);
     command
 }
@@ -46,11 +42,11 @@ fn init_creates_no_load_balancer_and_doctor_asks_for_the_drain_command() {
     let (code, found) = run(home.path(), &api, "doctor");
     assert!(code == 1 && found.to_string().contains("`clone.drain` is not set"), "{found}");
     let file = home.path().join("config.toml");
-    fs::write(
-        &file,
-        fs::read_to_string(&file).unwrap().replace("# clone.", "clone.").replace("# metrics.", "metrics."),
-    )
-    .unwrap();
+    let all = fs::read_to_string(&file).unwrap().replace("# clone.", "clone.").replace("# metrics.", "metrics.");
+    fs::write(&file, &all).unwrap();
+    let found = run(home.path(), &api, "doctor").1.to_string();
+    assert!(found.contains("fails the health check") && !found.contains("not an executable file"), "{found}");
+    fs::write(&file, all.replace("{ ssh = ", "[").replace("worker\" }", "worker\"]")).unwrap();
     let found = run(home.path(), &api, "doctor").1.to_string();
     for problem in ["not an executable file", "cannot run `clone.check`", "cannot rely on the metric backlog"] {
         assert!(found.contains(problem), "{found}");

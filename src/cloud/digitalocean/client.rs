@@ -22,6 +22,7 @@ use crate::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Health, Image, InvoiceItem, LabelledSeries, LoadBalancer,
     LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
 };
+use crate::hook::{Hooks, Processes};
 
 /// The API's maximum.
 pub(super) const PER_PAGE: u32 = 200;
@@ -34,12 +35,18 @@ pub struct Client {
     pub(super) connection: Connection,
     /// The creation times of the load balancers that were read.
     balancer_times: Arc<Mutex<BTreeMap<LoadBalancerId, Timestamp>>>,
+    hooks: Arc<dyn Hooks>,
 }
 
 impl Client {
     /// Creates a client without sending a request. Fails if the token has invalid characters.
     pub fn new(options: ClientOptions) -> Result<Self> {
-        Ok(Self { connection: Connection::new(options)?, balancer_times: Arc::default() })
+        Ok(Self { connection: Connection::new(options)?, balancer_times: Arc::default(), hooks: Arc::new(Processes) })
+    }
+
+    /// Returns a client for the same account, for whose droplets these programs run.
+    pub(crate) fn with_hooks(&self, hooks: Arc<dyn Hooks>) -> Self {
+        Self { hooks, ..self.clone() }
     }
 
     /// Returns the droplet actions among the account's last 200 actions. Deleted droplets are included. Needs the scope
@@ -169,6 +176,10 @@ impl fmt::Debug for Client {
 }
 
 impl Cloud for Client {
+    fn hooks(&self) -> Arc<dyn Hooks> {
+        Arc::clone(&self.hooks)
+    }
+
     fn with_log(&self, recent: &RecentRequests) -> Self {
         Self { connection: self.connection.clone().recording_to(recent), ..self.clone() }
     }

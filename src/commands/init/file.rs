@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
 use std::path::Path;
 
-use crate::config::{Config, NewCluster, Origin, parse_str};
+use crate::config::{Config, NewCluster, Origin, ProgramConfig};
 use crate::program::exit::{Exit, Failure};
 
 /// A configuration file with one more cluster.
@@ -28,7 +28,7 @@ impl NewFile {
             _ => None,
         };
         let text = cluster.add_to(old.as_deref().unwrap_or_default(), only);
-        parse_str(&text, &path.display().to_string())?;
+        ProgramConfig::parse(&text, &path.display().to_string())?;
         Ok(Self { text, replaces: old.is_some() })
     }
 

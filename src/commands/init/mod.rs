@@ -123,7 +123,7 @@ pub async fn run(
     if *args == InitArgs::default() && !global.dry_run && !console.can_ask && !path.exists() {
         return write_template(&path, console);
     }
-    let existing = config::load_existing(&global.flags, environment)?;
+    let existing = config::ProgramConfig::load_existing(&global.flags, environment)?.config;
     existing.warnings.iter().for_each(|warning| console.warn(warning));
     let choices = Choices::new(args, global)?;
     let (token, is_from_file) = find_token(&choices, global, environment)?;
@@ -175,7 +175,7 @@ pub async fn run(
     cluster.snapshot = questions::image_name(&built.snapshot, &inventory);
     NewFile::new(&plan.path, &cluster, &existing)?.write(&plan.path, &cluster)?;
     let written = Flags { config: Some(plan.path.clone()), cluster: Some(cluster.name.clone()), ..Flags::default() };
-    let config = config::load(&written, &Environment::default())?;
+    let config = config::load_ignoring_hooks(&written, &Environment::default())?;
     for gap in firewall_gaps(&client, &plan.proposal.base, &built, config.cluster()).await {
         console.warn(&safe(&gap.text(), console.style));
     }

@@ -30,7 +30,7 @@ impl Choices {
         let env_file = args.from_env.as_deref().map(Environment::from_env_file).transpose();
         let env_file = env_file.map_err(|error| Failure::new(Exit::Usage, error))?;
         let from_env = match &env_file {
-            Some(variables) => config::load(&Flags::default(), variables)?.clusters.pop(),
+            Some(variables) => config::load_ignoring_hooks(&Flags::default(), variables)?.clusters.pop(),
             None => None,
         };
         let spec = from_env.as_ref().map(|cluster| &cluster.spec);

@@ -6,8 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cloud::Cloud;
 use crate::cluster::{Droplet, FailureClass, format_duration};
-use crate::hook::HookError;
-use crate::observe::call_for;
+use crate::hook::{CloneCall, HookError};
 use crate::scaling::result::Stop;
 use crate::scaling::run::DropletWork;
 
@@ -31,10 +30,10 @@ pub async fn run_check(
     let spec = &work.run.spec;
     let Some(program) = spec.clone.check.first() else { return Ok(()) };
     work.note(format!("running {program}"));
-    let deadline = Instant::now() + spec.timing.health;
+    let (deadline, hooks) = (Instant::now() + spec.timing.health, work.run.cloud.hooks());
     loop {
         work.check_lock().await?;
-        let Err(error) = work.run.cloud.hooks().run(call_for(droplet, &spec.clone.check)).await else {
+        let Err(error) = hooks.run_for(CloneCall::check(&*hooks, spec, droplet)).await.result else {
             return Ok(());
         };
         if matches!(error, HookError::CannotRun(_)) && if_unrunnable == IfUnrunnable::Pass {

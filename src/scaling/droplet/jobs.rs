@@ -12,8 +12,7 @@ use crate::cloud::{ActionStatus, Cloud, CloudError, DropletAction};
 use crate::cluster::{
     ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation, OperationTag, elapsed,
 };
-use crate::hook::{HookCall, HookError};
-use crate::observe::call_for;
+use crate::hook::{CloneCall, HookError};
 use crate::policy::Refusal;
 use crate::scaling::Phase;
 use crate::scaling::result::{Done, Stop};
@@ -159,13 +158,13 @@ pub enum DrainAnswer {
 /// Runs the drain command for a finishing clone once, and stores its answer as a tag. This needs no lock: the removal checks everything
 /// again.
 pub async fn ask_if_idle(cloud: &impl Cloud, spec: &ClusterSpec, droplet: &Droplet) -> Result<DrainAnswer, CloudError> {
-    let limit = spec.clone.drain_timeout.max(SHORTEST_LIMIT);
-    let call = HookCall { limit, has_output: true, ..call_for(droplet, &spec.clone.drain) };
+    let hooks = cloud.hooks();
+    let call = CloneCall::drain(&*hooks, spec, droplet, spec.clone.drain_timeout.max(SHORTEST_LIMIT));
     // Powering it off is how a person gives its jobs up.
-    let answer = if droplet.is_off() { Ok(String::new()) } else { cloud.hooks().run(call).await };
+    let answer = if droplet.is_off() { Ok(()) } else { hooks.run_for(call).await.result };
     let had_failed = droplet.has_tag(DRAIN_FAILED_TAG);
     match answer {
-        Ok(_) => report_idle(cloud, spec, droplet).await,
+        Ok(()) => report_idle(cloud, spec, droplet).await,
         Err(HookError::Failed { code: Some(BUSY), .. }) if had_failed => {
             cloud.untag_droplet(DRAIN_FAILED_TAG, droplet.id).await?;
             Ok(DrainAnswer::Busy)

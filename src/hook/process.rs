@@ -1,8 +1,7 @@
-//! Runs the programs that users have configured. They get none of our own variables, since those may contain the token.
+//! Runs a program on this machine. It gets none of our own variables, since those may contain the token.
 
-use std::fmt;
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -12,51 +11,13 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::text::clean;
+use super::{HookCall, HookEnd, HookError, Hooks, describe_failure};
 
 /// The most bytes of each output that are kept.
-const MAX_OUTPUT_BYTES: usize = 1024;
+const MAX_OUTPUT_BYTES: usize = 4096;
 
 /// How long the output may take after the program has ended. What it has started in the background can keep the pipe open.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_millis(200);
-
-/// One run of a program.
-#[derive(Debug, Clone)]
-pub struct HookCall {
-    /// The program and its arguments.
-    pub words: Vec<String>,
-    /// Its environment, besides `PATH`, `HOME` and `LANG`.
-    pub variables: Vec<(&'static str, String)>,
-    /// After this time, it is killed with its children.
-    pub limit: Duration,
-    /// Whether its output is read. Otherwise it is discarded.
-    pub has_output: bool,
-}
-
-/// The reason why a program did not succeed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum HookError {
-    /// It was not started, or its shell did not find a command.
-    #[error("{0}")]
-    CannotRun(String),
-    /// It was killed at its limit.
-    #[error("it did not end in time")]
-    TimedOut,
-    /// It has ended with an error.
-    #[error("{text}")]
-    Failed {
-        /// Its exit code, unless a signal has ended it.
-        code: Option<i32>,
-        /// The exit status, and the last line of its errors.
-        text: String,
-    },
-}
-
-/// Runs programs. Simulations in virtual time have their own.
-pub trait Hooks: fmt::Debug + Send + Sync {
-    /// Returns the standard output of a program that succeeds. Dropping the future kills the program.
-    fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>>;
-}
 
 /// Runs programs on this machine.
 #[derive(Debug)]
@@ -64,11 +25,30 @@ pub struct Processes;
 
 impl Hooks for Processes {
     fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
-        Box::pin(run(call))
+        Box::pin(async {
+            let end = run_here(call).await;
+            end.result.map(|()| end.stdout)
+        })
     }
 }
 
-async fn run(HookCall { words, variables, limit, has_output }: HookCall) -> Result<String, HookError> {
+pub async fn run_here(call: HookCall) -> HookEnd {
+    let (mut out, mut errors) = (Vec::new(), Vec::new());
+    let status = wait_for_exit(call, &mut out, &mut errors).await;
+    let [stdout, stderr] = [out, errors].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    let result = status.and_then(|status| {
+        let text = describe_failure(&status.to_string(), &stderr);
+        match status.code() {
+            Some(0) => Ok(()),
+            Some(126 | 127) => Err(HookError::CannotRun(text)),
+            code => Err(HookError::Failed { code, text }),
+        }
+    });
+    HookEnd { result, stdout, stderr }
+}
+
+async fn wait_for_exit(call: HookCall, out: &mut Vec<u8>, errors: &mut Vec<u8>) -> Result<ExitStatus, HookError> {
+    let HookCall { words, variables, limit, has_output } = call;
     let cannot_run = |error: std::io::Error| HookError::CannotRun(error.to_string());
     let (program, arguments) = words.split_first().ok_or_else(|| HookError::CannotRun("no command".to_owned()))?;
     let inherited = ["PATH", "HOME", "LANG"].into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
@@ -77,10 +57,9 @@ async fn run(HookCall { words, variables, limit, has_output }: HookCall) -> Resu
     command.args(arguments).env_clear().envs(inherited).envs(variables).process_group(0);
     let mut child = command.stdin(Stdio::null()).stdout(output()).stderr(output()).spawn().map_err(cannot_run)?;
     let mut group = RunningGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
-    let (mut out, mut errors) = (Vec::new(), Vec::new());
     let status = {
         let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
-        let mut reading = Box::pin(futures::future::join(read_end(stdout, &mut out), read_end(stderr, &mut errors)));
+        let mut reading = Box::pin(futures::future::join(read_end(stdout, out), read_end(stderr, errors)));
         let ending = async {
             tokio::select! {
                 _ = &mut reading => child.wait().await,
@@ -94,18 +73,11 @@ async fn run(HookCall { words, variables, limit, has_output }: HookCall) -> Resu
     };
     // What it has started in the background may continue.
     group.0 = None;
-    let errors = String::from_utf8_lossy(&errors);
-    let last_line = errors.lines().rfind(|line| !line.trim().is_empty());
-    let text = last_line.map_or_else(|| status.to_string(), |line| format!("{status}: {}", clean(line.trim())));
-    match status.code() {
-        Some(0) => Ok(String::from_utf8_lossy(&out).into_owned()),
-        Some(126 | 127) => Err(HookError::CannotRun(text)),
-        code => Err(HookError::Failed { code, text }),
-    }
+    Ok(status)
 }
 
 /// Returns true if a program with this name or path can be started.
-pub(crate) fn is_executable(program: &str) -> bool {
+pub fn is_executable(program: &str) -> bool {
     let is_runnable = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
     if program.contains('/') {
         return is_runnable(Path::new(program));
@@ -117,7 +89,7 @@ pub(crate) fn is_executable(program: &str) -> bool {
 /// Reads a pipe until it closes, and keeps its last bytes.
 async fn read_end(pipe: Option<impl AsyncRead + Unpin>, kept: &mut Vec<u8>) {
     let Some(mut pipe) = pipe else { return };
-    let mut chunk = vec![0; 16 * MAX_OUTPUT_BYTES];
+    let mut chunk = vec![0; 4 * MAX_OUTPUT_BYTES];
     while let Ok(length @ 1..) = pipe.read(&mut chunk).await {
         kept.extend_from_slice(&chunk[..length]);
         kept.drain(..kept.len().saturating_sub(MAX_OUTPUT_BYTES));
@@ -144,7 +116,7 @@ mod tests {
 
     async fn shell(script: &str) -> Result<String, HookError> {
         let words = ["/bin/sh", "-c", script].map(str::to_owned).to_vec();
-        run(HookCall { words, variables: Vec::new(), limit: Duration::from_secs(60), has_output: true }).await
+        Processes.run(HookCall { words, variables: Vec::new(), limit: Duration::from_secs(60), has_output: true }).await
     }
 
     #[tokio::test]

@@ -1,0 +1,75 @@
+//! The settings of the programs for a cluster's droplets.
+
+use std::time::Duration;
+
+use toml::Value;
+
+use super::cluster::{CLONE, DAY, seconds};
+use super::field::{Field, duration, parse_program};
+use super::input::Input;
+use crate::cluster::{CloneSpec, format_duration};
+use crate::hook::{CloneHooks, HookCommand};
+
+/// What `CloneSpec` has of the programs.
+pub struct ClonePrograms {
+    pub check: Vec<String>,
+    pub drain: Vec<String>,
+    pub drain_timeout: Duration,
+}
+
+pub fn read_hooks(input: &mut Input<'_>) -> (ClonePrograms, CloneHooks) {
+    let check = input.read(
+        &CLONE,
+        hook("check").example(vec!["/usr/local/bin/check-droplet"]),
+        "Checks each new droplet before it gets requests. Without a load balancer, it is repeated as the health check. \
+         docs/hooks.md explains it.",
+    );
+    let drain = input.read(
+        &CLONE,
+        hook("drain").example(vec!["/usr/local/bin/drain-worker"]),
+        "Without a load balancer: stops a droplet from taking jobs, and succeeds once it is idle. docs/workers.md explains it.",
+    );
+    let drain_timeout = input.read(
+        &CLONE,
+        duration("drain_timeout", seconds(1)..=DAY * 30).default(format_duration(CloneSpec::default().drain_timeout)),
+        "Report a droplet that is not idle after this time, and stop automatic removals. It is not removed while it is busy.",
+    );
+    let ((check, remote_check), (drain, remote_drain)) = (split(check), split(drain));
+    (ClonePrograms { check, drain, drain_timeout }, CloneHooks { remote_check, remote_drain })
+}
+
+/// Returns the words for `CloneSpec`, and the line for the droplet. The name of such a line is no program, so it cannot run here.
+fn split(command: Option<HookCommand>) -> (Vec<String>, Option<String>) {
+    let name = command.iter().map(HookCommand::name).collect();
+    match command {
+        Some(HookCommand::Local(words)) => (words, None),
+        Some(HookCommand::Remote(line)) => (name, Some(line)),
+        None => (name, None),
+    }
+}
+
+/// A program on this machine, or a line for the droplet. Its arguments are never shown, since they may contain a secret.
+fn hook(name: &'static str) -> Field<Option<HookCommand>> {
+    let expects = r#"a program, a list of a program and its arguments, or { ssh = "COMMAND" }"#;
+    let field = Field::new(name, expects, |value| {
+        let Some(command) = parse_hook(value) else {
+            if value.as_array().is_some_and(|words| !words.is_empty()) {
+                *value = "(hidden)".into();
+            }
+            return Err(String::new());
+        };
+        let has_arguments = match &command {
+            HookCommand::Local(words) => words.len() > 1,
+            HookCommand::Remote(line) => line.trim().contains(char::is_whitespace),
+        };
+        *value = format!("{}{}", command.name(), if has_arguments { " (arguments hidden)" } else { "" }).into();
+        Ok(command)
+    });
+    field.optional("none")
+}
+
+fn parse_hook(value: &Value) -> Option<HookCommand> {
+    let Value::Table(table) = value else { return parse_program(value).map(HookCommand::Local) };
+    let line = table.get("ssh")?.as_str().filter(|line| !line.trim().is_empty() && !line.contains('\0'))?;
+    (table.len() == 1).then(|| HookCommand::Remote(line.to_owned()))
+}

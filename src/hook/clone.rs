@@ -1,0 +1,88 @@
+//! The programs for a cluster's droplets. Each runs on this machine or on the droplet.
+
+use std::time::Duration;
+
+use super::{HookCall, Hooks};
+use crate::cluster::{ClusterSpec, Droplet};
+
+/// How long one run of `clone.check` may take.
+const CHECK_LIMIT: Duration = Duration::from_secs(30);
+
+/// A program for a droplet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HookCommand {
+    /// A program on this machine, and its arguments.
+    Local(Vec<String>),
+    /// A line for the user's shell on the droplet.
+    Remote(String),
+}
+
+impl HookCommand {
+    /// Names it without its arguments, which may contain a secret.
+    #[must_use]
+    pub fn name(&self) -> String {
+        match self {
+            Self::Local(words) => words.first().cloned().unwrap_or_default(),
+            Self::Remote(line) => {
+                let is_program = |word: &&str| word.chars().all(|c| c.is_alphanumeric() || "/._-~".contains(c));
+                format!("{} over SSH", line.split_whitespace().next().filter(is_program).unwrap_or("a command"))
+            }
+        }
+    }
+}
+
+/// The programs of a cluster that `CloneSpec` cannot hold. For those that run on the droplet, it only has the name.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct CloneHooks {
+    /// `clone.check`, if it runs on the droplet.
+    pub remote_check: Option<String>,
+    /// `clone.drain`, if it runs on the droplet.
+    pub remote_drain: Option<String>,
+}
+
+/// One run of a program for a droplet.
+#[derive(Debug, Clone)]
+pub struct CloneCall {
+    /// The program.
+    pub command: HookCommand,
+    /// The droplet.
+    pub droplet: Droplet,
+    /// The longest time that it is waited for.
+    pub limit: Duration,
+    /// Whether its output is kept.
+    pub has_output: bool,
+}
+
+impl CloneCall {
+    pub(crate) fn check(hooks: &dyn Hooks, spec: &ClusterSpec, droplet: &Droplet) -> Self {
+        let command = choose(hooks.of_cluster(&spec.name).remote_check, &spec.clone.check);
+        Self { command, droplet: droplet.clone(), limit: CHECK_LIMIT, has_output: false }
+    }
+
+    pub(crate) fn drain(hooks: &dyn Hooks, spec: &ClusterSpec, droplet: &Droplet, limit: Duration) -> Self {
+        let command = choose(hooks.of_cluster(&spec.name).remote_drain, &spec.clone.drain);
+        Self { command, droplet: droplet.clone(), limit, has_output: true }
+    }
+
+    /// Returns the call of a program on this machine. Variables tell it about the droplet.
+    pub(crate) fn here(&self, words: &[String]) -> HookCall {
+        let droplet = &self.droplet;
+        let address = |is_public| {
+            let found = droplet.addresses.iter().find(|address| address.public == is_public);
+            found.map_or_else(String::new, |address| address.ip.clone())
+        };
+        let image = droplet.image.as_ref().map_or_else(String::new, |image| image.name.clone());
+        let variables = vec![
+            ("DROPSCALE_DROPLET", droplet.name.clone()),
+            ("DROPSCALE_DROPLET_ID", droplet.id.to_string()),
+            ("DROPSCALE_PUBLIC_IP", address(true)),
+            ("DROPSCALE_PRIVATE_IP", address(false)),
+            ("DROPSCALE_SNAPSHOT", image),
+        ];
+        HookCall { words: words.to_vec(), variables, limit: self.limit, has_output: self.has_output }
+    }
+}
+
+fn choose(remote: Option<String>, local: &[String]) -> HookCommand {
+    remote.map_or_else(|| HookCommand::Local(local.to_vec()), HookCommand::Remote)
+}
