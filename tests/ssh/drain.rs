@@ -1,62 +1,98 @@
-//! The drain script and the keys of the manual, with a real `sshd`.
+//! The hooks and the key of the manual, with a real `sshd`.
 
 use std::fs;
+use std::process::Command;
 
 use super::fleet::Fleet;
 use crate::jobs::commands::{QUICK, program};
 use crate::jobs::configuration;
 
-const WORKERS: &str = include_str!("../../docs/workers.md");
-
 /// The options of the probe's key in the manual of 0.2.0, which are still on droplets.
 const RELEASED_PROBE: &str = r#"restrict,command="echo dropscale-ready; exec /bin/sh /usr/local/bin/dropscale-probe" "#;
 
-fn key_options(page: &str) -> &str {
-    page.lines().find_map(|line| line.strip_suffix("ssh-ed25519 AAAA…")).unwrap()
+pub fn key_options() -> &'static str {
+    include_str!("../../docs/hooks.md").lines().find_map(|line| line.strip_suffix("ssh-ed25519 AAAA…")).unwrap()
 }
 
-fn script() -> &'static str {
-    WORKERS.split("```").find_map(|block| block.strip_prefix("sh\n#!/bin/sh\n")).unwrap()
+fn hook(name: &str) -> &'static str {
+    include_str!("../../docs/workers.md").lines().find(|line| line.starts_with(&format!("clone.{name} = "))).unwrap()
 }
 
-/// Runs `down` for a clone whose host key is still unknown. Its keys are files with their options, and `systemctl` exits with `code`.
-/// Returns whether the worker was asked to stop, and whether the clone was deleted.
-fn down(script: &str, keys: &[(&str, &str)], code: u8) -> (bool, bool) {
+/// A worker whose key has these options, and whose `systemctl stop` runs this script. Its host key is still unknown.
+fn workers(options: &str, stop: &str) -> Fleet {
     let fleet = Fleet::start(1);
-    fleet.create_key("drain-key");
-    let line = |(file, options): &(&str, &str)| {
-        options.replace("/usr/local/bin/dropscale-probe", concat!(env!("CARGO_MANIFEST_DIR"), "/assets/probe.sh"))
-            + &fs::read_to_string(fleet.path(&format!("{file}.pub"))).unwrap()
-    };
-    fleet.write("web001/keys", &keys.iter().map(line).collect::<String>());
-    fleet.write_program("web001/systemctl", &format!("echo \"$@\" > ~/asked; exit {code}"));
-    let home = fleet.path("");
-    let folder = home.to_str().unwrap();
-    fleet.write_program("drain", &script.replace("/run/credentials/dropscale.service/", folder).replace("root@", ""));
-    fleet.write("config.toml", &configuration(&format!("{QUICK}\ntarget.cpu = 60\nclone.drain = '{folder}drain'")));
+    for name in ["base", "web001"] {
+        fleet.restrict_key(name, options);
+        fleet.write_program(&format!("{name}/systemctl"), &format!("echo \"$@\" >> ~/asked; [ $1 != stop ] || {stop}"));
+    }
+    let cluster = configuration(&format!("{QUICK}\ntarget.cpu = 60\n{}\n{}", hook("drain"), hook("check")));
+    fleet.write("config.toml", &format!("ssh_user = '{}'\n{cluster}", Fleet::user()));
+    fleet
+}
+
+fn run(fleet: &Fleet, arguments: &[&str]) -> String {
+    let (home, mut paths) = (fleet.path(""), fleet.path("").into_os_string());
     // The `ssh` in this folder leads every address to the local server.
-    program(&home, &fleet.api, &["down", "--yes"]).env("PATH", format!("{folder}:/usr/bin:/bin")).output().unwrap();
-    let was_asked = fs::read_to_string(fleet.path("web001/asked")).is_ok_and(|words| words == "stop worker\n");
-    (was_asked, fleet.api.droplets() == ["base"])
+    paths.push(":/usr/bin:/bin");
+    let mut command = program(&home, &fleet.api, arguments);
+    let output = command.env("PATH", paths).env("XDG_RUNTIME_DIR", &home).output().unwrap();
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+fn was_asked(fleet: &Fleet, words: &str) -> bool {
+    fs::read_to_string(fleet.path("web001/asked")).is_ok_and(|asked| asked.lines().any(|line| line == words))
 }
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-fn the_script_drains_a_new_clone_and_fails_if_the_worker_does_not_stop() {
-    let restricted = [("key", RELEASED_PROBE), ("drain-key", key_options(WORKERS))];
-    for (keys, code) in [(&restricted[..], 0), (&restricted, 5), (&[("key", "")], 0)] {
-        let result = down(script(), keys, code);
-        assert_eq!(result, (true, code == 0), "{keys:?}");
+fn a_worker_is_checked_and_drained_with_the_restricted_key_or_any_other() {
+    for options in [key_options(), ""] {
+        let fleet = workers(options, "true");
+        let output = run(&fleet, &["down", "--yes"]);
+        assert!(was_asked(&fleet, "is-active worker") && was_asked(&fleet, "stop worker"), "{output}");
+        assert_eq!(fleet.api.droplets(), ["base"], "{output}");
     }
 }
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-fn the_key_of_the_probe_never_makes_a_busy_worker_look_idle() {
-    let plain = r#"exec ssh -o BatchMode=yes -o StrictHostKeyChecking=accept-new "root@$DROPSCALE_PRIVATE_IP" systemctl stop worker"#;
-    for (script, options) in [(plain, key_options(include_str!("../../docs/fast-path.md"))), (script(), RELEASED_PROBE)]
+fn a_worker_is_never_idle_without_proof() {
+    let without_entry = key_options().replace("'systemctl stop worker' ", "");
+    for (options, stop, error) in [
+        (key_options(), "{ echo not loaded >&2; exit 5; }", "exit code 5: not loaded"),
+        (&without_entry, "true", "the key does not allow this command"),
+        (RELEASED_PROBE, "true", "no proof that the command ran"),
+        (r#"command="true" "#, "true", "cannot log in"),
+        // It ends the session, as a lost connection does.
+        ("", "{ echo dropscale-exit 0; kill -9 0; }", "connection lost"),
+    ] {
+        let fleet = workers(options, stop);
+        // If all checks failed, the removal would not even start.
+        fleet.write("config.toml", &fs::read_to_string(fleet.path("config.toml")).unwrap().replace(hook("check"), ""));
+        let output = run(&fleet, &["down", "--yes"]);
+        assert_eq!(fleet.api.droplets(), ["base", "web001"], "{options}");
+        assert!(output.contains(error), "{options}: {output}");
+    }
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn the_dispatcher_runs_nothing_that_a_request_adds() {
+    let fleet = workers(&key_options().replace("'systemctl is-active worker'", r#"\"echo 'it''s' ok!\""#), "true");
+    let run_line = |line: &str| run(&fleet, &["run", "-o", "text", "--on", "web001", "--", line]);
+    assert!(run_line("echo 'it''s' ok!").starts_with("web001: its ok!\n"));
+    for added in ["; touch ~/ran", "\ntouch ~/ran", " $(touch ~/ran)", "' && touch ~/ran '", " ", "*"] {
+        assert!(run_line(&format!("systemctl stop worker{added}")).contains("does not allow"), "{added}");
+    }
+    // Requests that dropscale does not make.
+    fleet.write_program("web001/printenv", "touch ~/ran");
+    for request in ["touch ~/ran", "echo dropscale-ready\n# dropscale-probe\ntouch ~/ran", "systemctl stop worker", "*"]
     {
-        let result = down(script, &[("key", options)], 0);
-        assert_eq!(result, (false, false), "{script} with {options}");
+        let mut ssh = Command::new(fleet.path("ssh"));
+        let address = fleet.addresses("web001");
+        ssh.args(["-n", "-o", "StrictHostKeyChecking=accept-new", address.split(' ').next().unwrap(), request]);
+        let output = ssh.output().unwrap();
+        assert_eq!(output.status.success(), request.contains("probe"), "{request}: {output:?}");
     }
+    assert!(!fleet.path("web001/ran").exists() && !was_asked(&fleet, "stop worker"));
 }

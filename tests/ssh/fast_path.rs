@@ -5,15 +5,11 @@ use std::process::{Command, Stdio};
 
 use super::fleet::Fleet;
 
-/// Two droplets that accept nothing but the probe, in a cluster with the fast path.
+/// Two droplets that accept nothing but the probe and two hooks, in a cluster with the fast path.
 fn restricted() -> Fleet {
     let fleet = Fleet::start(1);
-    let manual = include_str!("../../docs/fast-path.md");
-    let options = manual.lines().find_map(|line| line.strip_suffix("ssh-ed25519 AAAA…")).unwrap();
-    let options =
-        options.replace("/usr/local/bin/dropscale-probe", concat!(env!("CARGO_MANIFEST_DIR"), "/assets/probe.sh"));
     for name in ["base", "web001"] {
-        fleet.write(&format!("{name}/keys"), &(options.clone() + &fs::read_to_string(fleet.path("key.pub")).unwrap()));
+        fleet.restrict_key(name, super::drain::key_options());
     }
     let config = fs::read_to_string(fleet.path("config.toml")).unwrap();
     fleet.write("config.toml", &format!("{config}\nfast_path = true\ntarget.cpu = 60\nmin = 2"));

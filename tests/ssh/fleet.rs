@@ -79,13 +79,17 @@ impl Fleet {
         fleet.write("ssh_config", &(hosts + &all));
         // `ssh` ignores `HOME` when it looks for its configuration.
         fleet.write_program("ssh", &format!("exec /usr/bin/ssh -F {root}/ssh_config \"$@\""));
-        let user = nix::unistd::User::from_uid(nix::unistd::geteuid()).unwrap().unwrap().name;
+        let user = Self::user();
         let timing =
             "poll = '1s', lock_settle = '10ms', step_poll = '50ms', metrics_step = '1s', metrics_window = '4s'";
         let config =
             format!("ssh_user = '{user}'\n[clusters.web]\nmax = 30\nlogs.files = ['~/*.log']\ntiming = {{ {timing} }}");
         fleet.write("config.toml", &config);
         fleet
+    }
+
+    pub fn user() -> String {
+        nix::unistd::User::from_uid(nix::unistd::geteuid()).unwrap().unwrap().name
     }
 
     /// Starts the server of a droplet, which has its own home folder. Returns its port.
@@ -131,7 +135,7 @@ impl Fleet {
         assert!(keygen.args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(self.path(file)).status().unwrap().success());
     }
 
-    fn addresses(&self, name: &str) -> String {
+    pub fn addresses(&self, name: &str) -> String {
         let id = self.api.id(name);
         let addresses = self.api.world.with(|world| world.droplet(id).unwrap().addresses());
         addresses.into_iter().map(|(ip, _)| ip).collect::<Vec<_>>().join(" ")
