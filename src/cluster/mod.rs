@@ -60,12 +60,15 @@ pub use tags::limits::TemporaryLimits;
 pub use tags::lock::Lock;
 pub use tags::lost::LostTags;
 pub use tags::operation::{Nonce, OperationTag};
+pub(crate) use tags::preparation::{parse_preparation, preparation_tag};
 pub use tags::presence::Presence;
 pub use tags::scalings::{RecordedReason, ScalingRecord};
 #[doc(hidden)]
 pub use tags::scalings::{RecordedReason as LoggedReason, ScalingRecord as LogEntry};
 pub use tags::table::{DETACHED_TAG, PROTECT_TAG};
-pub(crate) use tags::table::{DRAIN_FAILED_TAG, REBOOTING_TAG, REHEARSAL_TAG, RETIRED_TAG, ROLLING_TAG, SERVING};
+pub(crate) use tags::table::{
+    DRAIN_FAILED_TAG, REBOOTING_TAG, REHEARSAL_TAG, RETIRED_TAG, ROLLING_TAG, SERVING, UNPREPARED_TAG,
+};
 pub(crate) use tags::tag::{Tag, TagTime, TagValue};
 pub use tags::tag::{is_reserved_tag, is_unknown_tag, ownership_tag, owning_cluster, power_on_tag};
 pub use time::{Reading, elapsed};

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Serialize, Serializer};
 
-use super::{Metric, short_list};
+use super::{Metric, UNPREPARED_TAG, parse_preparation, short_list};
 
 /// Something that is missing from an observation. In JSON it is its text.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -87,7 +87,7 @@ pub enum Problem {
         /// The error.
         error: String,
     },
-    /// A later version of dropscale may be managing the cluster.
+    /// A tag demands what this machine cannot do. A later version of dropscale may be managing the cluster.
     UnknownTag {
         /// The tag that this version cannot read.
         tag: String,
@@ -124,6 +124,10 @@ impl Problem {
                 "the load balancer {name:?} only forwards TCP or UDP, so scaling by {} cannot work",
                 short_list(metrics, |metric| metric.key())
             ),
+            Self::UnknownTag { tag } if parse_preparation(tag).is_some() => {
+                "the clones of this cluster need `clone.prepare`, which is not set on this machine".to_owned()
+            }
+            Self::UnknownTag { tag } if tag == UNPREPARED_TAG => "`clone.prepare` has not succeeded on it".to_owned(),
             Self::UnknownTag { tag } => {
                 format!("the tag {tag:?} is unknown, so a newer version of dropscale may be managing the cluster")
             }
@@ -148,6 +152,7 @@ impl Problem {
             Self::NotReleased { .. } => "It is not used until you release it.",
             Self::SeveralSnapshots { .. } => "New droplets are created from the newest one.",
             Self::NoHttpMetrics { .. } | Self::OwnMetric { .. } => "Missing data prevents scaling down.",
+            Self::UnknownTag { tag } if parse_preparation(tag).is_some() => "This machine changes nothing.",
             Self::UnknownTag { .. } => "This version changes nothing.",
             Self::WithoutLoadBalancer | Self::SnapshotsUnread { .. } | Self::MetricsUnread { .. } => "",
             Self::CheckCannotRun { .. } => "The health of the droplets is unknown, so none is replaced.",
@@ -183,6 +188,12 @@ impl Problem {
                 format!("delete the others, or set `snapshot = \"{newest}\"` in the configuration")
             }
             Self::NoHttpMetrics { .. } => "use another metric, such as `cpu`".to_owned(),
+            Self::UnknownTag { tag } if parse_preparation(tag).is_some() => {
+                format!("set it, or run `doctl compute tag delete {tag}` once no machine has it any more")
+            }
+            Self::UnknownTag { tag } if tag == UNPREPARED_TAG => {
+                format!("remove the clone, or prepare it yourself and remove its tag {tag}")
+            }
             Self::UnknownTag { tag } => {
                 format!("upgrade this one, or run `doctl compute tag delete {tag}` if nothing uses the tag")
             }

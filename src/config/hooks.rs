@@ -8,7 +8,7 @@ use super::cluster::{CLONE, DAY, seconds};
 use super::field::{Field, duration, parse_program};
 use super::input::Input;
 use crate::cluster::{CloneSpec, format_duration};
-use crate::hook::{CloneHooks, HookCommand};
+use crate::hook::{CloneHooks, HookCommand, Preparation};
 
 /// What `CloneSpec` has of the programs.
 pub struct ClonePrograms {
@@ -18,6 +18,17 @@ pub struct ClonePrograms {
 }
 
 pub fn read_hooks(input: &mut Input<'_>) -> (ClonePrograms, CloneHooks) {
+    let prepare = input.read(
+        &CLONE,
+        hook("prepare").example(vec!["/usr/local/bin/install-release"]),
+        "Runs once for each new droplet before its check, for example to fetch your current code. Every machine that scales needs it. \
+         docs/hooks.md explains it.",
+    );
+    let timeout = input.read(
+        &CLONE,
+        duration("prepare_timeout", seconds(1)..=seconds(3600)).default("10m"),
+        "Remove a new droplet that is not prepared after this time.",
+    );
     let check = input.read(
         &CLONE,
         hook("check").example(vec!["/usr/local/bin/check-droplet"]),
@@ -35,7 +46,8 @@ pub fn read_hooks(input: &mut Input<'_>) -> (ClonePrograms, CloneHooks) {
         "Report a droplet that is not idle after this time, and stop automatic removals. It is not removed while it is busy.",
     );
     let ((check, remote_check), (drain, remote_drain)) = (split(check), split(drain));
-    (ClonePrograms { check, drain, drain_timeout }, CloneHooks { remote_check, remote_drain })
+    let prepare = prepare.map(|command| Preparation { command, timeout });
+    (ClonePrograms { check, drain, drain_timeout }, CloneHooks { prepare, remote_check, remote_drain })
 }
 
 /// Returns the words for `CloneSpec`, and the line for the droplet. The name of such a line is no program, so it cannot run here.

@@ -21,6 +21,7 @@ pub fn parse_str(text: &str, file_name: &str) -> Result<Config, ConfigErrors> {
 
 fn without_hooks(ProgramConfig { config, hooks }: ProgramConfig) -> Result<Config, ConfigErrors> {
     let Some((name, _)) = hooks.iter().find(|(_, hooks)| **hooks != CloneHooks::default()) else { return Ok(config) };
-    let text = format!("cluster {name} has a hook with `ssh`, which only the dropscale program can run");
+    let text =
+        format!("cluster {name} has `clone.prepare` or a hook with `ssh`, which only the dropscale program can run");
     Err(ConfigError::general(text).into())
 }

@@ -31,13 +31,24 @@ impl HookCommand {
     }
 }
 
-/// The programs of a cluster that `CloneSpec` cannot hold. For those that run on the droplet, it only has the name.
+/// The programs of a cluster that `CloneSpec` cannot hold. Of a check or drain command on the droplet, it only has the name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CloneHooks {
+    /// `clone.prepare`.
+    pub prepare: Option<Preparation>,
     /// `clone.check`, if it runs on the droplet.
     pub remote_check: Option<String>,
     /// `clone.drain`, if it runs on the droplet.
     pub remote_drain: Option<String>,
+}
+
+/// What makes a new clone ready for its check.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Preparation {
+    /// The program.
+    pub command: HookCommand,
+    /// The longest time for it, including the wait for the first login.
+    pub timeout: Duration,
 }
 
 /// One run of a program for a droplet.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-pub use self::clone::{CloneCall, CloneHooks, HookCommand};
+pub use self::clone::{CloneCall, CloneHooks, HookCommand, Preparation};
 pub use self::process::Processes;
 pub(crate) use self::process::{is_executable, run_here};
 use crate::text::clean;

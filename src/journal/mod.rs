@@ -23,7 +23,7 @@ pub use writer::JournalWriter;
 
 use crate::cloud::{RecentRequests, ServerClock};
 use crate::cluster::{Droplet, DropletId, Nonce};
-use crate::scaling::{Operation, OperationState, Order, Reporter};
+use crate::scaling::{Operation, OperationState, Order, OutputRecorder, Reporter};
 
 /// The journal of one cluster.
 #[derive(Clone)]
@@ -66,6 +66,18 @@ impl Journal {
     /// to the operation. `report` receives the steps as well.
     pub fn record(&self, operation: &Operation, recent: RecentRequests, report: Reporter) -> Reporter {
         self.record_order(&operation.clone().into(), recent, report)
+    }
+
+    /// Returns what records the output of `clone.prepare`, as a note.
+    pub(crate) fn output_recorder(&self) -> Option<OutputRecorder> {
+        let Self { cluster, account, clock, writer } = self.clone();
+        let writer = writer?;
+        Some(Arc::new(move |state, clone, output| {
+            let note =
+                Record::from_operation(&cluster, state, std::slice::from_ref(clone), clock.now(), RecordKind::Note);
+            let (phase, text) = (Some("prepare".to_owned()), Some(output.to_owned()));
+            writer.write(Record { account: account.clone(), phase, text, ..note });
+        }))
     }
 
     pub(crate) fn record_order(&self, order: &Order, recent: RecentRequests, report: Reporter) -> Reporter {

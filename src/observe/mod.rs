@@ -25,6 +25,7 @@ mod other_droplets;
 mod own;
 mod own_check;
 mod past;
+mod preparation;
 mod read;
 mod resolve;
 mod samples;
@@ -96,6 +97,7 @@ pub struct Observer<C> {
     memory: MemoryTotals,
     health: BTreeMap<DropletId, Checked>,
     own_checks: OwnChecks,
+    missing_preparation_tag: Option<String>,
     /// Whether the last health checks named none of the droplets.
     is_health_unknown: bool,
     trial: TrialReader,
@@ -122,6 +124,7 @@ impl<C: Cloud> Observer<C> {
             creation_time: CreationTime::default(),
             health: BTreeMap::new(),
             own_checks: OwnChecks::default(),
+            missing_preparation_tag: None,
             is_health_unknown: false,
             own: Vec::new(),
             trial: TrialReader::default(),
@@ -148,6 +151,7 @@ impl<C: Cloud> Observer<C> {
             creation_time: self.creation_time,
             health: self.health.clone(),
             own_checks: OwnChecks::default(),
+            missing_preparation_tag: None,
             is_health_unknown: false,
             own: Vec::new(),
             trial: self.trial.clone(),

@@ -53,6 +53,7 @@ impl<C: Cloud> Observer<C> {
             self.tags.expire();
         }
         read_release(&mut observation, &unused, &spec);
+        self.compare_preparation(&mut observation);
         Box::pin(self.names.resolve_version(&*cloud, &spec, &mut observation)).await?;
         self.fill_in_health(&mut observation);
         Ok(observation)

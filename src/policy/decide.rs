@@ -147,7 +147,7 @@ fn recommend_by_surge(other: &Recommendation, observation: &Observation, policy:
 fn surge_hold(observation: &Observation, policy: &Policy) -> Option<Duration> {
     let clones = observation.serving().filter(|member| policy.fast_path && member.role == Role::Clone);
     let age = clones.map(|clone| elapsed(clone.droplet.created_at, observation.at)).min()?;
-    policy.paced(SURGE_HOLD).checked_sub(age)
+    (policy.paced(SURGE_HOLD) + observation.preparation_time()).checked_sub(age)
 }
 
 /// What limits and targets ask for. Several droplets can be added or removed at once.

@@ -127,7 +127,7 @@ pub fn forecast(
     let past = PastRequests::new(&observation.requests, policy)?;
     let work = Work::new(&observation.history, metric, target, &past, observation.at)?;
     let last = work.levels.last()?;
-    let creation = past.whole_steps(observation.creation_time.unwrap_or_default());
+    let creation = past.whole_steps(observation.creation_time.unwrap_or_default() + observation.preparation_time());
     let until = past.steps(UNTIL_SERVING).max(creation + past.steps(REACTION_TIME));
     let window = (until - past.steps(REACTION_TIME), until);
     let soon = |level: &WorkLevel| {

@@ -98,7 +98,8 @@ impl Rollout<'_> {
     /// Returns whether a new droplet is healthy, or `None` as long as that is unknown.
     pub(super) fn check_health(&self, new: &Member, is_proven: bool) -> Option<Result<(), ReleaseFailure>> {
         let name = || new.droplet.name.clone();
-        let is_late = elapsed(new.droplet.created_at, self.observation.at).as_secs() > LONGEST_TRIAL_S;
+        let age = elapsed(new.droplet.created_at, self.observation.at);
+        let is_late = age.saturating_sub(self.observation.preparation_time()).as_secs() > LONGEST_TRIAL_S;
         let has_no_check = !self.spec.has_load_balancer() && self.spec.clone.check.is_empty();
         let was_reported = self.spec.has_load_balancer() && passed_checks(new, self.observation) > 0;
         let failure = match new.health {

@@ -33,6 +33,7 @@ pub use order::{Intent, Order};
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
 pub(crate) use result::Stop;
+pub(crate) use run::OutputRecorder;
 pub use run::Reporter;
 pub(crate) use run::lease::Lease;
 pub use run::lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};

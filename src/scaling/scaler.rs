@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 
 use super::result::{Done, DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, Stop, summarize};
-use super::run::{BackoffScope, Reader, Reporter, Run, lock};
+use super::run::{BackoffScope, OutputRecorder, Reader, Reporter, Run, lock};
 use super::{CloneProgress, Operation, OperationState, Order};
 use crate::cloud::Cloud;
 use crate::cluster::{Backoff, ClusterSpec, FailureClass, Nonce};
@@ -24,6 +24,7 @@ pub struct Scaler<C> {
     policy: Arc<Policy>,
     nonces: Nonces,
     stop: watch::Sender<bool>,
+    record_output: Option<OutputRecorder>,
 }
 
 impl<C> fmt::Debug for Scaler<C> {
@@ -36,7 +37,11 @@ impl<C: Cloud> Scaler<C> {
     /// A scaler for this cluster.
     #[must_use]
     pub fn new(cloud: Arc<C>, spec: Arc<ClusterSpec>, policy: Arc<Policy>, nonces: Nonces) -> Self {
-        Self { cloud, spec, policy, nonces, stop: watch::Sender::new(false) }
+        Self { cloud, spec, policy, nonces, stop: watch::Sender::new(false), record_output: None }
+    }
+
+    pub(crate) fn recording_output(self, record_output: Option<OutputRecorder>) -> Self {
+        Self { record_output, ..self }
     }
 
     /// Runs an operation until it ends.
@@ -109,6 +114,8 @@ impl<C: Cloud> Scaler<C> {
             remains: Mutex::default(),
             state: Mutex::new(state),
             report,
+            record_output: self.record_output.clone(),
+            preparation_times: Mutex::default(),
         }
     }
 
@@ -136,6 +143,7 @@ async fn conclude<C: Cloud>(run: &Run<C>, results: &[DropletResult]) {
         update_backoff(run, results).await;
     }
     if run.base().is_some() {
+        Box::pin(run.store_preparation_time()).await;
         run.start().noting_delay(run.cloud.settle_load_balancer()).await;
     }
 }

@@ -353,6 +353,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         self.read_invoice();
         tokio::spawn(self.announce(true));
         let may_change = is_autoscaling && evaluation.policy.mode != ScalingMode::Advise;
+        controller.demand_preparation(observation).filter(|_| may_change).map(tokio::spawn);
         // Without autoscaling, what a person has started here continues.
         if may_change || self.state.operation.is_some() {
             controller.start_drains(observation);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use jiff::Timestamp;
 
 use super::drains::Drains;
@@ -293,10 +294,22 @@ impl<C: Cloud> Controller<C> {
         driver.pursue(&evaluation.goal()).await.1.pop()
     }
 
+    /// Stops the machines that would add clones without `clone.prepare`, even before this one's first operation.
+    pub(super) fn demand_preparation(&self, observation: &Observation) -> Option<impl Future<Output = ()> + use<C>> {
+        let (tag, base) = (self.observer.missing_preparation_tag()?.clone(), observation.base?);
+        let (cloud, cluster) = (Arc::clone(self.observer.cloud()), self.spec.name.clone());
+        Some(async move {
+            if let Err(error) = cloud.add_tag(&tag, base).await {
+                tracing::debug!(cluster, "Cannot tell other machines about `clone.prepare`: {error}");
+            }
+        })
+    }
+
     /// Tells other machines that this one scales the cluster, and deletes expired tags.
     pub(crate) async fn start_round(&mut self, observation: &Observation) {
         if self.policy.mode != ScalingMode::Advise {
             announce(&*self.cloud, &self.spec, &self.policy, observation, true).await;
+            OptionFuture::from(self.demand_preparation(observation)).await;
             self.clean_up(observation).await;
         }
     }

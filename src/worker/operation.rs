@@ -33,7 +33,8 @@ impl<C: Cloud> OperationRunner<C> {
         let recent = RecentRequests::default();
         let cloud = Arc::new(self.cloud.with_log(&recent));
         let observer = self.observer.with_cloud(Arc::clone(&cloud));
-        let scaler = Scaler::new(cloud, self.spec, self.policy, self.nonces);
+        let scaler =
+            Scaler::new(cloud, self.spec, self.policy, self.nonces).recording_output(self.journal.output_recorder());
         let report = self.journal.record_order(&order, recent, report);
         let mut running = Box::pin(scaler.run_order(observer, order, report));
         tokio::select! {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use dropscale::cloud::{Clock, NewDroplet};
 use dropscale::cluster::{ClusterSpec, Marker, Metric, Nonce, Observation, OperationTag, PROTECT_TAG};
+use dropscale::hook::Hooks;
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::policy::{Policy, decide};
 use dropscale::scaling::{
@@ -31,6 +32,8 @@ pub struct Bench {
     pub spec: Arc<ClusterSpec>,
     pub policy: Arc<Policy>,
     pub workers: Option<Workers>,
+    /// Takes precedence over the programs of `workers`.
+    pub hooks: Option<Arc<dyn Hooks>>,
     nonces: Arc<AtomicU64>,
 }
 
@@ -53,12 +56,21 @@ impl Bench {
         spec.timing.metrics_step = Duration::from_secs(10);
         let world = SharedWorld::new(&scenario, seed, Arc::new(clock)).unwrap();
         world.with(World::keep_log);
-        Self { world, clock, spec: Arc::new(spec), policy: Arc::new(policy()), workers: None, nonces: Arc::default() }
+        Self {
+            world,
+            clock,
+            spec: Arc::new(spec),
+            policy: Arc::new(policy()),
+            workers: None,
+            hooks: None,
+            nonces: Arc::default(),
+        }
     }
 
     pub fn cloud(&self, caller: u32) -> Arc<SimulatedCloud> {
         let cloud = SimulatedCloud::new(self.world.clone(), Arc::new(self.clock)).with_caller(caller);
-        Arc::new(self.workers.iter().fold(cloud, |cloud, workers| cloud.with_hooks(Arc::new(workers.clone()))))
+        let cloud = self.workers.iter().fold(cloud, |cloud, workers| cloud.with_hooks(Arc::new(workers.clone())));
+        Arc::new(self.hooks.iter().cloned().fold(cloud, SimulatedCloud::with_hooks))
     }
 
     pub fn observer(&self, cloud: &Arc<SimulatedCloud>) -> Observer<SimulatedCloud> {

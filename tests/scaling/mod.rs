@@ -16,6 +16,7 @@ mod limits;
 mod one_droplet;
 mod operations;
 mod ownership;
+mod prepare;
 mod presence;
 pub mod reboot;
 mod records;

@@ -17,6 +17,7 @@ pub(super) mod limits;
 pub(super) mod lock;
 pub(super) mod lost;
 pub(super) mod operation;
+pub(super) mod preparation;
 pub(super) mod presence;
 pub(super) mod scalings;
 pub(super) mod table;

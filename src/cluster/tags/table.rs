@@ -1,7 +1,10 @@
 //! The table of all tags. The parser, the clean-up, `adopt`, `init --undo` and `docs/tags.md` follow from it.
 
+use std::time::Duration;
+
 use super::fields::parse_unix_seconds;
 use super::kind::{Carrier, Remover, Sign, TagKind, TagScope};
+use super::preparation;
 use super::tag::TagValue;
 use crate::cluster::releases::release::{replaces_from_fields, running_from_fields};
 use crate::cluster::{
@@ -19,6 +22,9 @@ pub(crate) const REBOOTING_TAG: &str = "dropscale-rebooting";
 
 /// The drain command of this clone failed when it last ran.
 pub(crate) const DRAIN_FAILED_TAG: &str = "dropscale-drain-failed";
+
+/// `clone.prepare` has not succeeded on this clone yet.
+pub(crate) const UNPREPARED_TAG: &str = "dropscale:unprepared";
 
 /// The clone of a rehearsal gets it, to measure how soon it appears.
 pub(crate) const REHEARSAL_TAG: &str = "dropscale-rehearsal";
@@ -131,6 +137,31 @@ const OPERATIONS: &[TagKind] = &[
         meaning: "It is being added, and DigitalOcean is still restoring its snapshot",
         end: "when an operation continues with it",
         removers: &[Remover::Adopt, Remover::CleanUp],
+        signs: &[],
+    },
+    TagKind {
+        start: preparation::START,
+        scope: TagScope::Prefix,
+        fields: "<seconds>",
+        read: |fields| {
+            fields.parse().ok().map(|seconds: u16| TagValue::Preparation(Duration::from_secs(seconds.into())))
+        },
+        carrier: Carrier::Base,
+        meaning: "New clones need [`clone.prepare`](hooks.md#preparing-new-droplets), which takes this long. Machines without \
+                  the setting change nothing",
+        end: "never. A newly measured time replaces it",
+        removers: &[Remover::Person, Remover::Undo],
+        signs: &[],
+    },
+    TagKind {
+        start: UNPREPARED_TAG,
+        scope: TagScope::Droplet,
+        fields: "",
+        read: |_| Some(TagValue::Flag),
+        carrier: Carrier::Clone,
+        meaning: "It must not get requests yet",
+        end: "when `clone.prepare` has succeeded",
+        removers: &[Remover::Person],
         signs: &[],
     },
     TagKind {

@@ -1,5 +1,7 @@
 //! The parser of all tags.
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 
 use super::kind::{Remover, Sign, TagKind, TagScope};
@@ -40,6 +42,8 @@ pub(crate) enum TagValue<'a> {
     Finishing(OperationTag),
     LastCheck(OperationTag),
     Leaving,
+    /// How long `clone.prepare` takes.
+    Preparation(Duration),
     Pause(Pause),
     Limits(TemporaryLimits),
     Backoff(Backoff),
@@ -115,6 +119,7 @@ impl TagValue<'_> {
             Self::Flag
             | Self::Ownership { .. }
             | Self::Leaving
+            | Self::Preparation(_)
             | Self::Release(_)
             | Self::ScalingRecord(_)
             | Self::ReleaseRecord(_) => None,

@@ -105,6 +105,8 @@ fn examples(prefix: &str) -> Vec<String> {
         Marker { at }.tag(prefix),
         operation.pending(),
         operation.adding(),
+        preparation_tag(prefix, std::time::Duration::from_secs(45)),
+        UNPREPARED_TAG.to_owned(),
         operation.draining(),
         operation.finishing(),
         operation.last_check(),
@@ -139,6 +141,7 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
         assert_eq!((tag.kind.start, tag.kind.scope), (kind.start, kind.scope), "{text}");
         let prefix = tag.prefix.unwrap_or_default();
         let written = match tag.value {
+            TagValue::Preparation(time) => preparation_tag(prefix, time),
             TagValue::Flag | TagValue::Leaving => continue,
             TagValue::Ownership { cluster, prefix } => ownership_tag(cluster, prefix),
             TagValue::Lock(lock) => lock.tag(prefix),

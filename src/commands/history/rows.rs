@@ -113,14 +113,19 @@ pub fn summary(entries: &[HistoryEntry], style: Style) -> Vec<Vec<Cell>> {
 
 /// One row per step and action. The end of a phase is the start of the next one.
 pub fn steps(entries: &[HistoryEntry], style: Style) -> Vec<Vec<Cell>> {
-    let row = |entry: &HistoryEntry| match entry {
-        HistoryEntry::Step(record) if record.event == RecordKind::PhaseEnded => None,
-        HistoryEntry::Step(record) => Some(step(record, style)),
-        HistoryEntry::Action(action, name) => Some(action_row(action, name, style)),
-        HistoryEntry::Scaling(entry) => Some(scaling_row(entry, style)),
-        HistoryEntry::Release(release) => Some(release_row(release, style)),
+    let rows = |entry: &HistoryEntry| match entry {
+        HistoryEntry::Step(record) if record.event == RecordKind::PhaseEnded => Vec::new(),
+        // The output of a hook has many lines.
+        HistoryEntry::Step(record) if record.event == RecordKind::Note && record.text.is_some() => {
+            let lines = record.text.iter().flat_map(|text| text.lines()).filter(|line| !line.trim().is_empty());
+            lines.map(|line| step(&Record { text: Some(line.to_owned()), ..Record::clone(record) }, style)).collect()
+        }
+        HistoryEntry::Step(record) => vec![step(record, style)],
+        HistoryEntry::Action(action, name) => vec![action_row(action, name, style)],
+        HistoryEntry::Scaling(entry) => vec![scaling_row(entry, style)],
+        HistoryEntry::Release(release) => vec![release_row(release, style)],
     };
-    entries.iter().filter_map(row).collect()
+    entries.iter().flat_map(rows).collect()
 }
 
 fn time(at: Timestamp) -> Cell {

@@ -1,12 +1,12 @@
-//! Adds one clone: create, boot, join, clean up. It carries its own pending tag from the create request until it is serving. If a step
+//! Adds one clone: create, boot, prepare, join, clean up. It carries its own pending tag from the create request until it is serving. If a step
 //! fails, the addition is undone.
 
 use tokio::time::{sleep, timeout};
 
 use super::leave::{FINISHING, KEPT, REMOVED};
-use super::{Form, TaggedClone, balancer, creation, deletion};
+use super::{Form, TaggedClone, balancer, creation, deletion, prepare};
 use crate::cloud::{Cloud, NewDroplet};
-use crate::cluster::{DropletId, FailureClass, Observation, OperationTag, Role};
+use crate::cluster::{DropletId, FailureClass, Observation, OperationTag, Role, UNPREPARED_TAG};
 use crate::policy::Refusal;
 use crate::scaling::Phase;
 use crate::scaling::result::{Achievement, Done, DropletResult, HOW_TO_FINISH, Stop};
@@ -20,6 +20,13 @@ const CREATING: Achievement = Achievement::unfinished([
     "are still being created, and will be put into service later",
 ]);
 
+/// Whether a new clone still needs `clone.prepare`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Readiness {
+    Unprepared,
+    Ready,
+}
+
 /// Creates a clone and brings it into service.
 pub async fn add(
     work: &DropletWork<'_, impl Cloud>,
@@ -32,16 +39,22 @@ pub async fn add(
     let size = new.size.clone();
     let id = creation::create(work, &mut new, other_sizes, &operation.pending()).await?;
     work.set_droplet(id);
+    let is_unprepared = work.run.preparation().is_some() || new.tags.iter().any(|tag| tag == UNPREPARED_TAG);
     let tag = operation.pending();
     let clone = TaggedClone { id, name: new.name, tag, since: operation.at, may_lack_cluster_tag };
-    let done = bring_into_service(work, &clone).await?;
+    let done =
+        bring_into_service(work, &clone, if is_unprepared { Readiness::Unprepared } else { Readiness::Ready }).await?;
     let is_other_size = new.size != size;
     Ok(done.and(is_other_size.then(|| format!("as {}, because {size} is not available in {}", new.size, new.region))))
 }
 
 /// Brings a new clone into service, or removes it.
-pub async fn bring_into_service(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone) -> DropletResult {
-    match boot_and_join(work, clone).await {
+pub async fn bring_into_service(
+    work: &DropletWork<'_, impl Cloud>,
+    clone: &TaggedClone,
+    readiness: Readiness,
+) -> DropletResult {
+    match boot_and_join(work, clone, readiness).await {
         Ok(done) => Ok(done),
         Err(Stop::Failed { class: FailureClass::Health, text }) if is_mass_failure(work).await => {
             finish_addition(work, clone).await;
@@ -67,7 +80,7 @@ async fn is_mass_failure(work: &DropletWork<'_, impl Cloud>) -> bool {
     observation.is_ok_and(|observation| observation.mass_failure().is_some())
 }
 
-async fn boot_and_join(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone) -> DropletResult {
+async fn boot_and_join(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone, readiness: Readiness) -> DropletResult {
     work.enter(Phase::Boot);
     let droplet = creation::boot(work, clone).await;
     // Unless the API failed, we have seen the droplet or know that it is gone.
@@ -79,6 +92,11 @@ async fn boot_and_join(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone) 
         creation::hand_over(work, clone).await;
         return Ok(Done::new(&clone.name, CREATING));
     };
+    if readiness == Readiness::Unprepared {
+        // A person may have taken it over during its boot.
+        clone.require_ours(work).await?;
+        Box::pin(prepare::prepare(work, &droplet)).await?;
+    }
     let observation = work.read_cluster().await?;
     check_maximum(work, &observation, clone)?;
     let droplet = clone.require_ours(work).await?.unwrap_or(droplet);

@@ -6,7 +6,7 @@
 //! | `leave`, `minimum`, `deletion` | a removal, which ends as gone or finishing, and what it checks on the way |
 //! | `ownership` | the checks that a clone is still ours to add or remove |
 //! | `form` | the choice between `balancer` and `jobs`, the two forms of joining and leaving |
-//! | `check` | `clone.check`, which both forms run |
+//! | `prepare`, `check` | `clone.prepare` and `clone.check`, which both forms run |
 //! | `outside`, `power`, `rebooting` | a droplet that stays, but is out of service for a while |
 
 pub mod balancer;
@@ -21,6 +21,7 @@ mod minimum;
 pub mod outside;
 mod ownership;
 pub mod power;
+mod prepare;
 pub mod rebooting;
 
 pub use form::Form;

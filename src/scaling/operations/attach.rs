@@ -4,7 +4,7 @@
 use crate::cloud::{ApiRequest, Cloud};
 use crate::cluster::{
     ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member, Membership, PROTECT_TAG,
-    RETIRED_TAG, plural, short_list,
+    Problem, RETIRED_TAG, UNPREPARED_TAG, plural, short_list,
 };
 use crate::findings::attach_command;
 use crate::policy::{NotChanged, Refusal, ScalingAction};
@@ -41,6 +41,9 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     if member.is_off() {
         return refuse(NotChanged::Off);
     }
+    if droplet.has_tag(UNPREPARED_TAG) {
+        return Err(Problem::UnknownTag { tag: UNPREPARED_TAG.to_owned() }.into());
+    }
     let is_listed = balancer.has(id);
     if member.attached && is_listed && !droplet.has_tag(DETACHED_TAG) {
         return refuse(NotChanged::Attached);
@@ -57,7 +60,8 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 pub fn plan_all(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, .. } = *context;
     let balancer = observation.require_load_balancer(spec)?;
-    let clones: Vec<&Member> = observation.stray_clones(spec).collect();
+    let clones: Vec<&Member> =
+        observation.stray_clones(spec).filter(|clone| !clone.droplet.has_tag(UNPREPARED_TAG)).collect();
     let first = plan(clones.first().ok_or(Refusal::NothingToAttach)?.droplet.id, context)?;
     let names = |clones: &[&Member]| short_list(clones, |clone| clone.droplet.name.clone());
     let outdated: Vec<&Member> = clones.iter().copied().filter(|clone| observation.is_outdated(clone, spec)).collect();

@@ -127,8 +127,8 @@ fn describe_effort(rollout: &Rollout<'_>) -> Option<String> {
     let timing = &rollout.spec.timing;
     // Droplets that are not judged need one sample.
     let saved = timing.metrics_step * if rollout.is_judged() { 0 } else { 4 };
-    let time =
-        release_step_duration(timing).saturating_sub(saved).saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX));
+    let step = release_step_duration(timing).saturating_sub(saved) + rollout.observation.preparation_time();
+    let time = step.saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX));
     let work = if rollout.spec.has_load_balancer() { "requests" } else { "jobs" };
     let total = rollout.monthly_costs().map(|(_, total)| format!(" Afterwards the cluster costs ${total:.2}/mo."));
     Some(format!(

@@ -13,11 +13,12 @@ use super::replace::is_broken;
 use crate::cloud::Cloud;
 use crate::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, Member, Observation, OperationTag, REBOOTING_TAG, Release, Stage,
-    elapsed, legacy, parse_replaces,
+    UNPREPARED_TAG, elapsed, legacy, parse_replaces,
 };
 use crate::policy::{Refusal, ScalingAction};
 use crate::release::Rollout;
 use crate::scaling::droplet::balancer::HealthResults;
+use crate::scaling::droplet::join::Readiness;
 use crate::scaling::droplet::leave::{FINISHING, REMOVED, RemovalTerms};
 use crate::scaling::droplet::{TaggedClone, creation, join, outside, rebooting};
 use crate::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
@@ -181,12 +182,24 @@ async fn recover_addition(
     } else {
         None
     };
+    let readiness = find_readiness(work, member).await?;
     if was_left_to_cloud {
         clone = creation::take_over(work, clone).await?;
     }
     match why {
         Some(why) => Ok(join::undo_addition(work, &clone).await?.and(Some(why.to_owned()))),
-        None => join::bring_into_service(work, &clone).await,
+        None => join::bring_into_service(work, &clone, readiness).await,
+    }
+}
+
+/// A person may have attached an unprepared clone. It is not prepared while it serves, and loses its tag.
+async fn find_readiness(work: &DropletWork<'_, impl Cloud>, clone: Option<&Member>) -> Result<Readiness, Stop> {
+    match clone.filter(|clone| clone.droplet.has_tag(UNPREPARED_TAG)) {
+        Some(clone) if clone.attached && work.run.spec.has_load_balancer() => {
+            work.untag(UNPREPARED_TAG, clone.droplet.id).await.map(|()| Readiness::Ready)
+        }
+        Some(_) => Ok(Readiness::Unprepared),
+        None => Ok(Readiness::Ready),
     }
 }
 
@@ -200,7 +213,8 @@ fn is_taken_back(work: &DropletWork<'_, impl Cloud>, clone: &Member, observation
 /// Returns true if there was time for a complete operation, and for another one that tried to finish it. The time starts when
 /// DigitalOcean has created the clone.
 async fn is_late(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone) -> bool {
-    let limit = work.run.spec.timing.longest_operation() * 2;
+    let preparation = work.run.preparation().map(|preparation| preparation.timeout).unwrap_or_default();
+    let limit = (work.run.spec.timing.longest_operation() + preparation) * 2;
     let is_late = |since| elapsed(since, work.run.cloud.clock().now()) > limit;
     if !is_late(clone.since) {
         return false;

@@ -5,8 +5,8 @@ use tokio::sync::Semaphore;
 
 use crate::cloud::{ApiRequest, Cloud, NewDroplet};
 use crate::cluster::{
-    ClusterSpec, Cost, Droplet, Image, Intake, MAX_NEW_DROPLETS, Membership, Observation, OperationTag, elapsed,
-    free_clone_names,
+    ClusterSpec, Cost, Droplet, Image, Intake, MAX_NEW_DROPLETS, Membership, Observation, OperationTag, UNPREPARED_TAG,
+    elapsed, format_duration, free_clone_names,
 };
 use crate::findings::firewall_gaps;
 use crate::policy::{Refusal, ScalingAction};
@@ -76,8 +76,11 @@ pub fn plan(count: usize, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let price = observation.clone_price(spec);
     let count_after = context.count_staying() + new.len();
     let (clones, each) = if names.len() == 1 { ("clone", "") } else { ("clones", " each") };
+    let preparation = observation.preparation_tag(spec).map_or_else(String::new, |_| {
+        format!(" Allow {} for `clone.prepare`.", format_duration(observation.preparation_time()))
+    });
     let text = format!(
-        "Add {clones} {} to cluster {}: {size} in {region} from snapshot {image}.\nPrice: {}{each}. {}",
+        "Add {clones} {} to cluster {}: {size} in {region} from snapshot {image}.{preparation}\nPrice: {}{each}. {}",
         names.join(", "),
         spec.name,
         format_price(price),
@@ -121,10 +124,12 @@ pub fn droplet_from(
     let is_private = spec.clone.public_networking.map_or_else(|| base.is_private(), |is_public| !is_public);
     let mut tags = vec![spec.tag.clone(), spec.ownership_tag(), operation.pending()];
     tags.extend(spec.clone.extra_tags.iter().filter(|t| **t != spec.tag).cloned());
+    let is_prepared = observation.preparation_tag(spec).is_some();
+    tags.extend(is_prepared.then(|| UNPREPARED_TAG.to_owned()));
     if let Some(Membership::ByTag(tag)) = observation.load_balancer.as_ref().map(|balancer| &balancer.membership)
-        && !spec.clone.check.is_empty()
+        && (is_prepared || !spec.clone.check.is_empty())
     {
-        // It gets this tag after the check.
+        // It gets this tag after both.
         tags.retain(|other| other != tag);
     }
     Ok(NewDroplet {
@@ -152,6 +157,9 @@ pub fn addition_requests(new: &NewDroplet, intake: Intake<'_>, spec: &ClusterSpe
     let user_data =
         new.user_data.as_ref().filter(|text| !text.is_empty()).map(|text| format!("<{} bytes>", text.len()));
     let mut requests = vec![ApiRequest::create_droplet(&NewDroplet { user_data, tags, ..new.clone() })];
+    if new.tags.iter().any(|tag| tag == UNPREPARED_TAG) {
+        requests.push(ApiRequest::untag_droplet(UNPREPARED_TAG, "<clone>"));
+    }
     match intake {
         Intake::ById(balancer) => requests.push(ApiRequest::attach(&balancer.id, &["<clone>"])),
         Intake::ByTag(_, tag) if !new.tags.iter().any(|other| other == tag) => {

@@ -11,6 +11,7 @@ mod work;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::{Mutex as AsyncMutex, oneshot};
 use tokio::time::{Instant, timeout};
@@ -30,6 +31,9 @@ use crate::policy::{Policy, Refusal};
 
 /// Receives the progress of an operation.
 pub type Reporter = Arc<dyn Fn(&OperationState) + Send + Sync>;
+
+/// Receives what `clone.prepare` has written for a clone. Unlike progress, that must not be shown anywhere.
+pub type OutputRecorder = Arc<dyn Fn(&OperationState, &CloneProgress, &str) + Send + Sync>;
 
 /// What would remain of the work on a clone if the operation ended now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,6 +80,9 @@ pub struct Run<C> {
     pub remains: Mutex<BTreeMap<usize, Remains>>,
     pub state: Mutex<OperationState>,
     pub report: Reporter,
+    pub record_output: Option<OutputRecorder>,
+    /// How long `clone.prepare` has taken on each clone where it succeeded.
+    pub preparation_times: Mutex<Vec<Duration>>,
 }
 
 /// Locks a mutex, even if another thread has panicked.

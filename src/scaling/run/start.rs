@@ -44,6 +44,11 @@ impl<C: Cloud> Run<C> {
         current.locks.retain(|lock| !is_withdrawn(lock));
         current.limits = TemporaryLimits::parse_all(&self.spec.clone_prefix, &base_tags);
         let planned = self.plan(&observation, self.plan_options())?;
+        if let Some(tag) = observation.preparation_tag(&self.spec)
+            && self.spec.preparation_tags(&base_tags).next().is_none()
+        {
+            start.tag(tag, base).await?;
+        }
         let droplets = planned.existing().iter().filter_map(|planned| observation.member(planned.droplet));
         // The observation adds tags to clones of the first version, which no response has.
         for member in droplets.filter(|member| member.role == Role::Clone && !legacy::is_marked(&member.droplet)) {

@@ -56,6 +56,13 @@ impl<C: Cloud> DropletWork<'_, C> {
         }
     }
 
+    /// Passes the output of a program on to the journal. Returns false if there is no output or no journal.
+    pub fn record_output(&self, output: &str) -> bool {
+        let state = lock(&self.run.state);
+        let clone = state.clones.get(self.index).filter(|_| !output.trim().is_empty());
+        self.run.record_output.as_ref().zip(clone).map(|(record, clone)| record(&state, clone, output)).is_some()
+    }
+
     /// Awaits a read, and adds a note if that waits for a late API.
     pub async fn noting_delay<T>(&self, read: impl Future<Output = T>) -> T {
         let mut read = Box::pin(read);

@@ -123,7 +123,9 @@ impl<'a> Comparison<'a> {
         }
         let (steps, left) = self.steps();
         let spec = &self.context.cluster.spec;
-        let time = format_duration(release_step_duration(&spec.timing).saturating_mul(left));
+        let preparation = self.context.cluster.observation.as_ref().map(|seen| seen.preparation_time());
+        let step = release_step_duration(&spec.timing) + preparation.unwrap_or_default();
+        let time = format_duration(step.saturating_mul(left));
         let fallback = if self.release.state == ReleaseState::Trial {
             format!("If it fails, it is removed, and {} stays.", self.old.name)
         } else {
