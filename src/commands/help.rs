@@ -60,7 +60,7 @@ const SECTIONS: [HelpSection; 6] = [
         common: &["up", "down", "scale", "auto", "pause", "resume"],
         rare: &["limits", "backtest"],
     },
-    HelpSection { title: "Release", common: &["deploy"], rare: &[] },
+    HelpSection { title: "Release", common: &["deploy"], rare: &["hosts"] },
     HelpSection {
         title: "Debug",
         common: &["logs", "ssh", "run"],

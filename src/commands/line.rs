@@ -6,8 +6,8 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use super::{
     AdoptArgs, AttachArgs, AutoArgs, BacktestArgs, DemoArgs, DeployArgs, DoctorArgs, DownArgs, DropletArgs, Global,
-    HistoryArgs, InitArgs, LimitsArgs, LogsArgs, PauseArgs, RunArgs, ScaleArgs, SimulateArgs, SshArgs, StatusArgs,
-    TopArgs, UnlockArgs, UpArgs, help, reboot, report,
+    HistoryArgs, InitArgs, LimitsArgs, LogsArgs, Output, PauseArgs, RunArgs, ScaleArgs, SimulateArgs, SshArgs,
+    StatusArgs, TopArgs, UnlockArgs, UpArgs, help, hosts, reboot, report,
 };
 
 /// These commands change something without asking. Scripts pass `--yes` to them all the same.
@@ -20,11 +20,11 @@ fn accept_yes(command: clap::Command) -> clap::Command {
 #[doc(hidden)]
 #[must_use]
 pub fn command() -> clap::Command {
-    Cli::command().subcommand(reboot::command()).mut_subcommand("doctor", report::add_flag)
+    Cli::command().subcommands([reboot::command(), hosts::command()]).mut_subcommand("doctor", report::add_flag)
 }
 
 fn commands() -> clap::Command {
-    CliCommand::augment_subcommands(clap::Command::new("dropscale")).subcommand(reboot::command())
+    CliCommand::augment_subcommands(clap::Command::new("dropscale")).subcommands([reboot::command(), hosts::command()])
 }
 
 /// What a command line has beyond [`Cli`].
@@ -32,15 +32,25 @@ fn commands() -> clap::Command {
 pub struct LaterArgs {
     pub report: Option<PathBuf>,
     pub reboot: Option<reboot::RebootArgs>,
+    pub hosts: Option<hosts::HostsArgs>,
 }
 
 /// Reads a command line that [`command`] has accepted. For a command that [`Cli`] lacks, it only has the global options.
 pub fn parse(matches: &ArgMatches) -> Result<(Cli, LaterArgs), clap::Error> {
-    let later = LaterArgs { report: report::path(matches).map(Into::into), reboot: reboot::args(matches).transpose()? };
-    let cli = match later.reboot {
-        Some(_) => Cli { command: None, global: Global::from_arg_matches(matches)? },
-        None => Cli::from_arg_matches(matches)?,
+    let later = LaterArgs {
+        report: report::path(matches).map(Into::into),
+        reboot: reboot::args(matches).transpose()?,
+        hosts: hosts::args(matches).transpose()?,
     };
+    let mut cli = if later.reboot.is_some() || later.hosts.is_some() {
+        Cli { command: None, global: Global::from_arg_matches(matches)? }
+    } else {
+        Cli::from_arg_matches(matches)?
+    };
+    if later.hosts.is_some() {
+        // Its output is for scripts, which would take a document with an error for addresses.
+        cli.global.output.get_or_insert(Output::Text);
+    }
     Ok((cli, later))
 }
 

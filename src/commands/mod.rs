@@ -12,6 +12,7 @@ mod doctor;
 mod find;
 mod help;
 mod history;
+mod hosts;
 mod info;
 mod init;
 mod interface;
@@ -122,6 +123,9 @@ fn dispatch(cli: &Cli, later: &LaterArgs, environment: &Environment, console: Co
         |kind, name, yes| change(&open()?, console, async |it| scale::run(kind, name, yes, it, console).await);
     if let Some(args) = &later.reboot {
         return change(&open()?, console, async |it| reboot::run(args, it, console).await);
+    }
+    if let Some(args) = &later.hosts {
+        return look(global, environment, console, async |it| hosts::run(args, it, console).await);
     }
     match &cli.command {
         Some(CliCommand::Info) => block_on(info::run(&open()?, console)),

@@ -1,5 +1,6 @@
 //! Builds the command line of `ssh`. It only adds what the user's configuration leaves open.
 
+use std::net::IpAddr;
 use std::process::{Command, Stdio};
 
 use super::address::{AddressChoice, check_running, local_addresses};
@@ -28,24 +29,37 @@ impl Ssh {
     /// Returns the command that opens a shell. Blocks while `ssh` reads its configuration.
     pub fn shell(&self, droplet: &Droplet) -> Result<Command, SshError> {
         check_running(droplet)?;
-        let address = self.address.choose(droplet, &local_addresses()).ok_or(SshError::NoAddress)?;
-        let ssh = || {
-            let mut command = Command::new("ssh");
-            command.arg(format!("{}@{address}", self.user));
-            for name in TOKEN_VARIABLES {
-                command.env_remove(name);
-            }
-            command
-        };
-        // If the configuration is invalid, the connection fails with the same message.
-        let configured = ssh().arg("-G").stdin(Stdio::null()).output();
-        let configured = configured.map_err(|error| SshError::Start(error.to_string()))?;
+        let address = self.address_of(droplet)?;
         let folder = sockets::private_folder(self.runtime_folder.as_deref());
-        let mut command = ssh();
-        for option in options(droplet, &String::from_utf8_lossy(&configured.stdout), folder.as_deref()) {
+        let mut command = self.command(address);
+        for option in options(droplet, &self.read_configuration(address)?, folder.as_deref()) {
             command.args(["-o", &option]);
         }
         Ok(command)
+    }
+
+    pub(crate) fn address_of(&self, droplet: &Droplet) -> Result<IpAddr, SshError> {
+        self.address.choose(droplet, &local_addresses()).ok_or(SshError::NoAddress)
+    }
+
+    /// Returns the options with which another program accepts the same host keys.
+    pub(crate) fn host_key_options(&self, droplet: &Droplet) -> Result<Vec<String>, SshError> {
+        Ok(host_key_options(droplet, &self.read_configuration(self.address_of(droplet)?)?))
+    }
+
+    fn command(&self, address: IpAddr) -> Command {
+        let mut command = Command::new("ssh");
+        command.arg(format!("{}@{address}", self.user));
+        for name in TOKEN_VARIABLES {
+            command.env_remove(name);
+        }
+        command
+    }
+
+    /// Returns the output of `ssh -G`. If the configuration is invalid, the connection fails with the same message.
+    fn read_configuration(&self, address: IpAddr) -> Result<String, SshError> {
+        let output = self.command(address).arg("-G").stdin(Stdio::null()).output();
+        Ok(String::from_utf8_lossy(&output.map_err(|error| SshError::Start(error.to_string()))?.stdout).into_owned())
     }
 
     /// Returns the command that runs a script and never asks the user anything.
@@ -65,13 +79,7 @@ impl Ssh {
 /// Returns the options for a droplet. `configured` is the output of `ssh -G`.
 fn options(droplet: &Droplet, configured: &str, socket_folder: Option<&str>) -> Vec<String> {
     let has = |setting| configured.lines().any(|line| line == setting);
-    let mut options = Vec::new();
-    if has("stricthostkeychecking ask") {
-        // Addresses are reused, and a rebuilt droplet has a new key.
-        let image = droplet.image.as_ref().map_or(0, |image| image.id);
-        options.push(format!("HostKeyAlias={}-{image}", droplet.id));
-        options.extend(["StrictHostKeyChecking=accept-new", "CheckHostIP=no"].map(str::to_owned));
-    }
+    let mut options = host_key_options(droplet, configured);
     if has("connecttimeout none") {
         options.push("ConnectTimeout=10".to_owned());
     }
@@ -84,6 +92,15 @@ fn options(droplet: &Droplet, configured: &str, socket_folder: Option<&str>) -> 
         options.extend(["ControlMaster=auto", "ControlPersist=60"].map(str::to_owned));
     }
     options
+}
+
+fn host_key_options(droplet: &Droplet, configured: &str) -> Vec<String> {
+    if !configured.lines().any(|line| line == "stricthostkeychecking ask") {
+        return Vec::new();
+    }
+    // Addresses are reused, and a rebuilt droplet has a new key.
+    let alias = format!("HostKeyAlias={}-{}", droplet.id, droplet.image.as_ref().map_or(0, |image| image.id));
+    [&alias, "StrictHostKeyChecking=accept-new", "CheckHostIP=no"].map(str::to_owned).into()
 }
 
 #[cfg(test)]

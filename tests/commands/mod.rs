@@ -4,6 +4,7 @@ mod adopt;
 mod auto;
 mod errors;
 mod habits;
+mod hosts;
 mod init;
 mod output;
 mod reboot;

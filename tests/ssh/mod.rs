@@ -4,5 +4,6 @@ mod drain;
 mod fast_path;
 pub mod fleet;
 mod logs;
+mod prepare;
 mod run;
 mod top;

@@ -1,0 +1,85 @@
+//! `hosts`.
+
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
+use dropscale::cluster::{Lock, Nonce};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::program;
+use crate::simulated_api::Api;
+
+fn hosts(api: &Api, arguments: &[&str]) -> (i32, String, String) {
+    let home = tempfile::tempdir().unwrap();
+    let output = program(home.path(), &api.url, &[&["hosts"], arguments].concat()).output().unwrap();
+    let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+    (output.status.code().unwrap(), out, err)
+}
+
+fn address(api: &Api, name: &str) -> String {
+    let id = api.id(name);
+    api.world.with(|world| world.droplet(id).unwrap().addresses()[1].0.clone())
+}
+
+fn operation(kind: &str) -> String {
+    format!("dropscale:{kind}:{}:0a", Timestamp::now().as_second())
+}
+
+#[test]
+fn detached_clones_are_listed_and_guests_and_leaving_clones_are_not() {
+    let api = Api::new(5, 0.1);
+    let [detached, guest, off] = ["web001", "web004", "web005"].map(|name| api.id(name));
+    api.world.with(|world| {
+        let balancer = world.balancers()[0].id.clone();
+        world.remove_members(&balancer, &[detached]).unwrap();
+        world.untag_droplet("dropscale:clone:web:web", guest).unwrap();
+        world.power_off(off);
+    });
+    api.tag("web002", &operation("finishing"));
+    api.tag("web003", &operation("draining"));
+    let names = ["base", "web001", "web005"];
+    let (code, out, err) = hosts(&api, &[]);
+    assert_eq!((code, out), (0, names.map(|name| address(&api, name) + "\n").concat()));
+    assert_eq!(err, "warning: listed, but powered off: web005\n");
+    let document: Value = serde_json::from_str(&hosts(&api, &["-o", "json"]).1).unwrap();
+    assert_eq!((&document["hosts"][1]["name"], &document["hosts"][1]["stage"]), (&json!("web001"), &json!("detached")));
+    let inventory: Value = serde_json::from_str(&hosts(&api, &["--format", "ansible"]).1).unwrap();
+    assert_eq!(inventory["web"]["hosts"], json!(names));
+    assert_eq!(inventory["_meta"]["hostvars"]["web001"]["ansible_host"], address(&api, "web001"));
+    let config = hosts(&api, &["--format", "ssh-config"]).1;
+    assert!(
+        config.starts_with(&format!("Host base\n    HostName {}\n    User root\n", address(&api, "base"))),
+        "{config}"
+    );
+    assert!(api.is_unchanged());
+}
+
+#[test]
+fn a_list_that_may_be_incomplete_is_not_printed() {
+    let api = Api::new(1, 0.1);
+    api.tag("web001", &operation("pending"));
+    let (code, out, err) = hosts(&api, &["--wait"]);
+    assert!(code == 3 && out.is_empty() && err.contains("(web001). Run `dropscale doctor --fix`"), "{err}");
+    api.tag("web001", "dropscale:later");
+    assert_eq!(hosts(&api, &[]).0, 1);
+    api.world.with(|world| world.delete_tag("web")).unwrap();
+    let (code, out, _) = hosts(&api, &[]);
+    assert_eq!((code, out.as_str()), (2, ""));
+}
+
+#[test]
+fn it_waits_for_a_clone_that_is_being_added() {
+    let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
+    let (lock, pending) = (Lock::new(Timestamp::now(), Nonce::new(7)).tag("web"), operation("pending"));
+    api.tag("base", &lock);
+    api.tag("web001", &pending);
+    assert_eq!(hosts(&api, &[]).0, 3);
+    std::fs::write(home.path().join("config.toml"), "[clusters.web]\ntiming.step_poll = '50ms'").unwrap();
+    let mut command = program(home.path(), &api.url, &["hosts", "--wait", "--config", "config.toml"]);
+    let mut waiting = command.current_dir(&home).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let message = BufReader::new(waiting.stderr.take().unwrap()).lines().next().unwrap().unwrap();
+    assert!(message.starts_with("Waiting, because another operation is running"), "{message}");
+    api.world.with(|world| world.delete_tag(&pending).and_then(|()| world.delete_tag(&lock))).unwrap();
+    assert_eq!(waiting.wait_with_output().unwrap().stdout.lines().count(), 2);
+}
