@@ -30,6 +30,7 @@ pub mod observe;
 pub mod policy;
 mod program;
 pub mod release;
+mod sandbox;
 pub mod scaling;
 mod service;
 pub mod setup;

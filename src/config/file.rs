@@ -8,10 +8,11 @@ use std::sync::Arc;
 
 use super::permissions::refuse_if_writable;
 use super::problem::{Origin, Place};
+use crate::sandbox::explain_io;
 
 /// Reads a text file that no other user can change. The limit also protects against devices that never end.
 pub fn read_text(path: &Path, max_bytes: u64) -> Result<String, String> {
-    let file = File::open(path).map_err(|error| error.to_string())?;
+    let file = File::open(path).map_err(|error| explain_io(&error))?;
     refuse_if_writable(path, &file)?;
     let mut bytes = Vec::new();
     let length = file.take(max_bytes + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;

@@ -12,6 +12,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::{HookCall, HookEnd, HookError, Hooks, describe_failure};
+use crate::sandbox::{explain_exit, explain_io};
 
 /// The most bytes of each output that are kept.
 const MAX_OUTPUT_BYTES: usize = 4096;
@@ -37,7 +38,7 @@ pub async fn run_here(call: HookCall) -> HookEnd {
     let status = wait_for_exit(call, &mut out, &mut errors).await;
     let [stdout, stderr] = [out, errors].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     let result = status.and_then(|status| {
-        let text = describe_failure(&status.to_string(), &stderr);
+        let text = explain_exit(describe_failure(&status.to_string(), &stderr), status, &stderr);
         match status.code() {
             Some(0) => Ok(()),
             Some(126 | 127) => Err(HookError::CannotRun(text)),
@@ -49,7 +50,7 @@ pub async fn run_here(call: HookCall) -> HookEnd {
 
 async fn wait_for_exit(call: HookCall, out: &mut Vec<u8>, errors: &mut Vec<u8>) -> Result<ExitStatus, HookError> {
     let HookCall { words, variables, limit, has_output } = call;
-    let cannot_run = |error: std::io::Error| HookError::CannotRun(error.to_string());
+    let cannot_run = |error: std::io::Error| HookError::CannotRun(explain_io(&error));
     let (program, arguments) = words.split_first().ok_or_else(|| HookError::CannotRun("no command".to_owned()))?;
     let inherited = ["PATH", "HOME", "LANG"].into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
     let output = || if has_output { Stdio::piped() } else { Stdio::null() };

@@ -184,6 +184,9 @@ fn explain_failed_login(lines: &[String]) -> SshError {
         SshError::Refused(
             "the password has expired, as on droplets that are created without a key. Set clone.ssh_keys".to_owned(),
         )
+    } else if has("No user exists for uid") {
+        let remedy = "Install libnss-systemd, or stop the service and run `useradd --system dropscale`";
+        SshError::Refused(format!("ssh does not know the user that runs dropscale. {remedy}"))
     } else if has("Host key verification failed") {
         SshError::Refused("the host key is unknown or has changed. Open a shell on it to see why".to_owned())
     } else {

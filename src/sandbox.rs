@@ -1,0 +1,34 @@
+//! Names the remedy when the restrictions of the systemd unit may have caused an error.
+
+use std::io;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+
+const FILES: &str = "The service runs as the user dropscale, and cannot see home folders. Make the file readable for the group \
+                     dropscale, or pass it with LoadCredential";
+const COMPILER: &str =
+    "If it compiles code while it runs, as Node.js does, set MemoryDenyWriteExecute=no with `systemctl edit dropscale`";
+
+/// systemd sets this variable for a unit with credentials, such as ours.
+fn is_service() -> bool {
+    std::env::var_os("CREDENTIALS_DIRECTORY").is_some()
+}
+
+fn advise(text: String, remedy: Option<&str>) -> String {
+    match remedy.filter(|_| is_service()) {
+        Some(remedy) => format!("{text}. {remedy}"),
+        None => text,
+    }
+}
+
+/// Describes why a file cannot be read or run.
+pub fn explain_io(error: &io::Error) -> String {
+    advise(error.to_string(), (error.kind() == io::ErrorKind::PermissionDenied).then_some(FILES))
+}
+
+/// Adds to the description of a program's failure. A shell reports the signal of its child as 128 plus its number.
+pub fn explain_exit(text: String, status: ExitStatus, stderr: &str) -> String {
+    const SIGTRAP: i32 = 5;
+    let is_trapped = status.signal() == Some(SIGTRAP) || status.code() == Some(128 + SIGTRAP);
+    advise(text, is_trapped.then_some(COMPILER).or(stderr.contains("Permission denied").then_some(FILES)))
+}
