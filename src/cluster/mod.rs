@@ -31,6 +31,7 @@ pub use member::{MassFailure, Member};
 pub use metrics::load::{Estimate, LiveCpu, LiveLoad, LoadSample};
 pub use metrics::metric::{Busy, DropletSeries, LoadBalancerSeries, Metric, Projection, Scope, Source, Unit};
 pub use metrics::outliers::{Oddity, Outliers, Symptom};
+pub(crate) use metrics::own_metric::ServerAccess;
 pub use metrics::own_metric::{MetricOrigin, OwnKind, OwnMetric};
 pub use metrics::responses::Responses;
 pub(crate) use metrics::responses::{last, quantile};

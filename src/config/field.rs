@@ -153,7 +153,7 @@ impl<T: 'static> Field<T> {
     }
 }
 
-fn to_text(value: &Value) -> Option<String> {
+pub fn to_text(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
         // An ID may be written as a number.

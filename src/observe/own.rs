@@ -34,7 +34,7 @@ impl<C: Cloud> Observer<C> {
     /// Reads these metrics, too.
     pub(crate) fn with_own_metrics(self, origins: &BTreeMap<Metric, MetricOrigin>) -> Self {
         let reader = |(metric, origin): (&Metric, _)| {
-            let source = sources::open(origin, self.cloud.hooks());
+            let source = sources::open(*metric, origin, self.cloud.hooks());
             OwnReader { metric: *metric, source, last: None, known_range: Duration::ZERO, gap_until: None }
         };
         Self { own: origins.iter().map(reader).collect(), ..self }

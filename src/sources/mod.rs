@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 
 use crate::cloud::Window;
-use crate::cluster::{MetricOrigin, Sample};
+use crate::cluster::{Metric, MetricOrigin, Sample};
 use crate::hook::Hooks;
 use crate::text::clean;
 
@@ -55,11 +55,11 @@ pub enum SourceError {
     Several { count: usize, labels: String },
 }
 
-pub fn open(origin: &MetricOrigin, hooks: Arc<dyn Hooks>) -> Arc<dyn SampleSource> {
+pub fn open(metric: Metric, origin: &MetricOrigin, hooks: Arc<dyn Hooks>) -> Arc<dyn SampleSource> {
     match origin.clone() {
         MetricOrigin::Command(words) => Arc::new(command::CommandSource { words, hooks }),
         MetricOrigin::Prometheus { url, query, credentials_file } => {
-            Arc::new(prometheus::Prometheus::new(url, query, credentials_file))
+            Arc::new(prometheus::Prometheus::new(url, query, credentials_file, metric.server_access()))
         }
     }
 }

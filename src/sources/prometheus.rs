@@ -1,21 +1,25 @@
 //! A query to Prometheus, or to a server with the same API.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 use reqwest::redirect::Policy;
-use reqwest::{Client, RequestBuilder, StatusCode};
+use reqwest::{Certificate, Client, RequestBuilder, StatusCode};
 use serde_json::Value;
 
 use super::{SampleSource, SourceError, SourceValue, TIMEOUT, parse_value, quote};
 use crate::cloud::Window;
-use crate::cluster::Sample;
+use crate::cluster::{Sample, ServerAccess};
 use crate::input::read_small_file;
+use crate::sandbox::explain_io;
 
 const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
+
+/// How Mimir, Cortex and Loki are told the tenant.
+const TENANT_HEADER: &str = "X-Scope-OrgID";
 
 /// The starts of DigitalOcean's tokens.
 const TOKEN_PREFIXES: [&str; 3] = ["dop_v1_", "doo_v1_", "dor_v1_"];
@@ -24,25 +28,38 @@ pub struct Prometheus {
     url: String,
     query: String,
     credentials_file: Option<PathBuf>,
-    client: OnceLock<Option<Client>>,
+    access: ServerAccess,
+    client: OnceLock<Client>,
 }
 
 impl Prometheus {
-    pub fn new(url: String, query: String, credentials_file: Option<PathBuf>) -> Self {
-        Self { url, query, credentials_file, client: OnceLock::new() }
+    pub fn new(url: String, query: String, credentials_file: Option<PathBuf>, access: ServerAccess) -> Self {
+        Self { url, query, credentials_file, access, client: OnceLock::new() }
+    }
+
+    /// Creates the client at the first call that can.
+    fn client(&self) -> Result<&Client, SourceError> {
+        if let Some(client) = self.client.get() {
+            return Ok(client);
+        }
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let builder = Client::builder().redirect(Policy::none()).timeout(TIMEOUT);
+        let builder = match &self.access.ca_file {
+            // Without TLS, it is on this machine or in a private network.
+            _ if self.url.starts_with("http:") => builder.no_proxy().tls_certs_only([]),
+            Some(path) => builder.tls_certs_only(read_authorities(path)?),
+            None => builder,
+        };
+        let client = builder.build().map_err(|_| SourceError::Failed("cannot create an HTTP client".to_owned()))?;
+        Ok(self.client.get_or_init(|| client))
     }
 
     /// Returns the document of a successful response.
     async fn get(&self, path: &str, parameters: &[(&str, String)]) -> Result<Value, SourceError> {
-        let client = self.client.get_or_init(|| {
-            let _ = rustls::crypto::ring::default_provider().install_default();
-            let builder = Client::builder().redirect(Policy::none()).timeout(TIMEOUT);
-            // Without TLS, it is on this machine.
-            if self.url.starts_with("http:") { builder.no_proxy().tls_certs_only([]) } else { builder }.build().ok()
-        });
-        let client = client.as_ref().ok_or_else(|| SourceError::Failed("cannot create an HTTP client".to_owned()))?;
         let url = format!("{}/api/v1/{path}", self.url.trim_end_matches('/'));
-        let request = self.authorize(client.get(url).query(&[("query", &self.query)]).query(parameters))?;
+        let request = self.client()?.get(url).query(&[("query", &self.query)]).query(parameters);
+        let request = self.access.tenant.iter().fold(request, |request, tenant| request.header(TENANT_HEADER, tenant));
+        let request = self.authorize(request)?;
         let mut response = request.send().await.map_err(|error| self.unreachable(&error))?;
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(|error| self.unreachable(&error))? {
@@ -57,10 +74,9 @@ impl Prometheus {
     /// Adds the credentials. They are read each time, so that they can be rotated.
     fn authorize(&self, request: RequestBuilder) -> Result<RequestBuilder, SourceError> {
         let Some(path) = &self.credentials_file else { return Ok(request) };
-        let refuse = |why: &dyn std::fmt::Display| SourceError::Failed(format!("cannot use {}: {why}", path.display()));
-        let text = read_small_file(path).map_err(|error| refuse(&error))?;
+        let text = read_small_file(path).map_err(|error| unusable(path, &explain_io(&error)))?;
         if TOKEN_PREFIXES.iter().any(|prefix| text.contains(prefix)) {
-            return Err(refuse(&"it contains a token of DigitalOcean"));
+            return Err(unusable(path, "it contains a token of DigitalOcean"));
         }
         Ok(match text.trim().split_once(':') {
             Some((user, password)) => request.basic_auth(user, Some(password)),
@@ -75,8 +91,26 @@ impl Prometheus {
         } else {
             causes.last().map(ToString::to_string).unwrap_or_default()
         };
-        SourceError::Failed(format!("cannot reach {}: {}", self.url, quote(&cause)))
+        // The TLS library has no type that survives the wrapping of its error.
+        let advice = if cause.contains("UnknownIssuer") {
+            ". Name the certificate of its authority as ca_file"
+        } else if cause.contains("CaUsedAsEndEntity") {
+            ". Give the server a certificate with CA:FALSE"
+        } else {
+            ""
+        };
+        SourceError::Failed(format!("cannot reach {}: {}{advice}", self.url, quote(&cause)))
     }
+}
+
+fn read_authorities(path: &Path) -> Result<Vec<Certificate>, SourceError> {
+    let text = read_small_file(path).map_err(|error| unusable(path, &explain_io(&error)))?;
+    let found = Certificate::from_pem_bundle(text.as_bytes()).ok().filter(|found| !found.is_empty());
+    found.ok_or_else(|| unusable(path, "it has no certificate in PEM format"))
+}
+
+fn unusable(path: &Path, why: &str) -> SourceError {
+    SourceError::Failed(format!("cannot use {}: {why}", path.display()))
 }
 
 impl SampleSource for Prometheus {
@@ -199,7 +233,12 @@ mod tests {
     fn the_token_of_digitalocean_is_never_sent() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "dop_v1_0123\n").unwrap();
-        let source = Prometheus::new("http://127.0.0.1:1".to_owned(), "up".to_owned(), Some(file.path().to_owned()));
+        let source = Prometheus::new(
+            "http://127.0.0.1:1".to_owned(),
+            "up".to_owned(),
+            Some(file.path().to_owned()),
+            ServerAccess::default(),
+        );
         let error = futures::FutureExt::now_or_never(source.current()).unwrap().unwrap_err().to_string();
         assert!(error.contains("a token of DigitalOcean") && !error.contains("0123"), "{error}");
     }

@@ -351,3 +351,16 @@ fn power_on_ends_when_the_worker_is_on() {
     let (code, document) = run(home.path(), &api, "power-on web001 --yes");
     assert_eq!((code, &document["msg"]), (0, &json!("web001 is on")));
 }
+
+#[test]
+fn the_tenant_and_the_prefix_reach_the_server() {
+    let answer = r#"{"status":"success","data":{"resultType":"scalar","result":[1,"7"]}}"#;
+    let (api, home, server) =
+        (Api::new(0, 0.1), tempfile::tempdir().unwrap(), crate::cloud::server::Server::always(200, answer));
+    let metric =
+        format!("prometheus = '{}/api/v1/proxy/', query = 'up', per_droplet = 1, tenant = 'shop'", server.address);
+    fs::write(home.path().join("config.toml"), configuration(&format!("metrics.jobs = {{ {metric} }}"))).unwrap();
+    assert_eq!(run(home.path(), &api, "status").0, 0);
+    let asked = &server.asked()[0];
+    assert!(asked.line.starts_with("GET /api/v1/proxy/api/v1/query?") && asked.headers.contains("x-scope-orgid: shop"));
+}

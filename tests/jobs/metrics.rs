@@ -77,7 +77,13 @@ fn mistakes_in_the_configuration_are_named() {
         ("metrics.cpu = { command = 'c', average = 1 }".to_owned(), "a metric of DigitalOcean"),
         ("metrics.'a b' = { command = 'c', average = 1 }".to_owned(), "letters, digits and '_'"),
         ("metrics.command = 'c'".to_owned(), "must be a table"),
-        (prometheus("http://10.0.0.1:9090"), "starts with https"),
+        (prometheus("http://198.51.100.1:9090"), "starts with https"),
+        (prometheus("http://169.254.169.254"), "starts with https"),
+        (prometheus("http://[fe80::1]"), "starts with https"),
+        (prometheus("http://10.0.0.1.example.com"), "starts with https"),
+        (prometheus("http://10.0.0.1', credentials_file = 'secret"), "has credentials, so"),
+        (prometheus("http://10.0.0.1', ca_file = 'ca.pem"), "with https for its ca_file"),
+        (prometheus("https://example.com', tenant = 'a b"), "without blanks"),
         (prometheus("https://me:hunter2@example.com"), "credentials_file"),
         (prometheus("https://example.com/api/v1/query"), "without /api/v1"),
         (format!("{BACKLOG}\nscale_up.cpu = 70"), "by targets or by thresholds"),
@@ -96,5 +102,17 @@ fn mistakes_in_the_configuration_are_named() {
         let error =
             parse_str(&configuration("").replace("load_balancer = false", line), "jobs").unwrap_err().to_string();
         assert!(error.contains(expected), "{line}: {error}");
+    }
+}
+
+#[test]
+fn a_private_address_needs_no_https_and_any_prefix_is_a_server() {
+    for url in [
+        "http://10.114.0.2:9090",
+        "http://[fd12::1]/select/0/prometheus",
+        "https://example.com/api/v1/namespaces/a/proxy",
+    ] {
+        let metric = format!("metrics.a = {{ prometheus = '{url}', query = 'up', per_droplet = 1, tenant = 7 }}");
+        assert!(dropscale::config::parse_str(&super::configuration(&metric), "jobs").is_ok(), "{url}");
     }
 }

@@ -15,12 +15,22 @@ pub enum OwnKind {
     Latency,
 }
 
+/// What a Prometheus server needs besides its address and credentials.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) struct ServerAccess {
+    /// The value of the header `X-Scope-OrgID`.
+    pub tenant: Option<String>,
+    /// The only authorities that are trusted.
+    pub ca_file: Option<PathBuf>,
+}
+
 /// The name and the kind of a user's metric.
 #[derive(Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct OwnMetric {
     pub(super) name: String,
     pub(super) title: String,
     pub(super) kind: OwnKind,
+    access: ServerAccess,
 }
 
 /// Where the values of a user's metric come from.
@@ -41,9 +51,13 @@ pub enum MetricOrigin {
 
 impl Metric {
     /// Returns a user's metric. Its name is never freed, so that metrics can be copied. Only reading a configuration calls this.
-    pub(crate) fn own(name: &str, kind: OwnKind) -> Self {
+    pub(crate) fn own(name: &str, kind: OwnKind, access: ServerAccess) -> Self {
         let title = if kind == OwnKind::Total { format!("{name}/droplet") } else { name.to_owned() };
-        Self::Own(Box::leak(Box::new(OwnMetric { name: name.to_owned(), title, kind })))
+        Self::Own(Box::leak(Box::new(OwnMetric { name: name.to_owned(), title, kind, access })))
+    }
+
+    pub(crate) fn server_access(self) -> ServerAccess {
+        if let Self::Own(own) = self { own.access.clone() } else { ServerAccess::default() }
     }
 
     /// Its kind, if it is a user's metric.
