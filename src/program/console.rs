@@ -6,6 +6,7 @@ use std::io::{self, BufRead, IsTerminal};
 use serde::Serialize;
 use serde_json::ser::{PrettyFormatter, Serializer};
 use serde_json::{Value, json};
+use tracing::Level;
 
 use super::exit::{Exit, Failure};
 use super::printer::{Printer, Stream};
@@ -253,7 +254,7 @@ impl Console {
 
     /// Prints a warning.
     pub fn warn(self, text: &str) {
-        self.note(&format!("warning: {text}"));
+        self.note(&format!("{}warning: {text}", Stream::Err.priority(Level::WARN)));
     }
 
     /// Prints a failure, in JSON also to standard output. Returns its exit code.
@@ -266,7 +267,8 @@ impl Console {
                 return failure.exit;
             }
         }
-        self.error(&format!("error: {message}"));
+        let priority = Stream::Err.priority(Level::ERROR);
+        self.error(&format!("{priority}error: {}", message.replace('\n', &format!("\n{priority}"))));
         failure.exit
     }
 

@@ -7,6 +7,7 @@ pub mod config_watch;
 pub mod console;
 pub mod diagnostics;
 pub mod exit;
+mod journald;
 pub mod json;
 pub mod options;
 mod printer;

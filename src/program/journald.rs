@@ -1,0 +1,31 @@
+//! Marks lines for the journal of systemd, which takes all others for information.
+
+use std::io;
+
+use rustix::fs::fstat;
+use tracing::Level;
+
+use super::printer::Stream;
+
+impl Stream {
+    /// Returns true if it leads to the journal. The variable alone proves nothing, since a shell in a unit can redirect its output.
+    pub fn is_journal(self) -> bool {
+        let Ok(journal) = std::env::var("JOURNAL_STREAM") else { return false };
+        let about = match self {
+            Self::Out => fstat(io::stdout()),
+            Self::Err => fstat(io::stderr()),
+        };
+        about.is_ok_and(|about| journal == format!("{}:{}", about.st_dev, about.st_ino))
+    }
+
+    /// Returns the start of a line of this level. It is empty unless the stream leads to the journal.
+    pub fn priority(self, level: Level) -> &'static str {
+        match level {
+            _ if !self.is_journal() => "",
+            Level::ERROR => "<3>",
+            Level::WARN => "<4>",
+            Level::INFO => "<6>",
+            _ => "<7>",
+        }
+    }
+}
