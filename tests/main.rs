@@ -9,6 +9,7 @@ mod backtest;
 mod cloud;
 mod commands;
 mod config;
+mod databases;
 mod docs;
 mod doctor;
 mod jobs;

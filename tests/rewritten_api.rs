@@ -24,7 +24,7 @@ pub fn rewritten(api: &Api, rewrite: impl Fn(&str, &mut Value) + Send + Sync + '
     })
 }
 
-fn forward(address: &str, asked: &Asked) -> (u16, String, String) {
+pub fn forward(address: &str, asked: &Asked) -> (u16, String, String) {
     let mut stream = TcpStream::connect(address).unwrap();
     let headers = asked.headers.replace("bearer", "Bearer");
     write!(stream, "{} HTTP/1.1\r\n{headers}connection: close\r\n\r\n{}", asked.line, asked.body).unwrap();

@@ -45,6 +45,7 @@ pub use releases::release::{
     Release, ReleaseState, Trial, Version, parse_releasing, parse_replaces, releasing_tag, replaces_tag,
 };
 pub use releases::verdict::{ReleaseFailure, Unchecked, Verdict};
+pub(crate) use resources::database::{Database, TrustedSource};
 pub use resources::droplet::{Address, Droplet, DropletId, DropletStatus, IDLE_FREE_MEMORY, Image, Role, Size};
 pub use resources::firewall::Firewall;
 pub use resources::load_balancer::{Health, HealthCheck, LoadBalancer, LoadBalancerId, MAX_MEMBERS_BY_ID, Membership};

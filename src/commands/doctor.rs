@@ -12,7 +12,7 @@ use super::{rehearse, text};
 use crate::cloud::{Cloud, CloudErrorKind};
 use crate::cluster::plural;
 use crate::config::Origin;
-use crate::doctor::{Diagnosis, Facts, MissingScopes, Program, Topic, diagnose};
+use crate::doctor::{Diagnosis, Facts, MissingScopes, Program, Topic, check_databases, diagnose};
 use crate::findings::Level;
 use crate::hook::is_executable;
 use crate::next::Goal;
@@ -119,6 +119,10 @@ async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
     let facts = Facts::read(client, &cluster.spec, &cluster.policy, observation, findings, program).await;
     let warnings = session.config.warnings.iter().map(|warning| Diagnosis::of_configuration(warning));
     let mut found: Vec<Diagnosis> = warnings.chain(diagnose(&facts)).collect();
+    match client.databases().await {
+        Ok(databases) => found.extend(check_databases(&databases.unwrap_or_default(), observation, &cluster.spec)),
+        Err(error) => found.push(Diagnosis::of_unread_databases(&error.to_string())),
+    }
     for diagnosis in &mut found {
         diagnosis.solution = session.command_flags.complete(&diagnosis.solution);
     }

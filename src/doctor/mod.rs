@@ -6,6 +6,7 @@
 
 mod clock;
 mod clones;
+mod databases;
 mod facts;
 mod findings;
 mod jobs;
@@ -23,6 +24,7 @@ mod token;
 use std::cmp::Reverse;
 
 pub(crate) use clones::clone_differences;
+pub(crate) use databases::check_databases;
 pub use facts::{Facts, Program};
 use serde::Serialize;
 pub use token::{MissingScopes, SCOPES};

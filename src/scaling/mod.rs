@@ -24,6 +24,7 @@ pub(crate) use droplet::jobs::{DrainAnswer, ask_if_idle};
 pub use housekeeping::{delete_tags, expired_tags, has_recent_unused_tags, unused_tags};
 pub use operation::{Operation, OperationKind};
 pub(crate) use operations::deploy::SNAPSHOT_TIME;
+pub(crate) use operations::first_tags;
 pub(crate) use operations::pause::replaced_pause_tags;
 pub use operations::{
     Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests, unfinished_clones,

@@ -8,8 +8,8 @@ use futures::future;
 
 use crate::cloud::{Cloud, CloudError, CloudErrorKind, ConsistentCloud, TagSummary};
 use crate::cluster::{
-    ClusterSpec, Firewall, LoadBalancer, Observation, Presence, Role, Tag, TagValue, elapsed, format_duration,
-    format_time_left, plural,
+    ClusterSpec, Database, Firewall, LoadBalancer, Observation, Presence, Role, Tag, TagValue, elapsed,
+    format_duration, format_time_left, plural,
 };
 use crate::observe::{MetricSelection, Observer};
 use crate::policy::Refusal;
@@ -49,6 +49,8 @@ pub enum KeptBecause {
     LoadBalancer(String),
     #[error("the firewall {0} uses it")]
     Firewall(String),
+    #[error("the database {0} trusts it")]
+    Database(String),
     #[error("a firewall may use it, and the token lacks the scope firewall:read")]
     FirewallsUnknown,
     #[error("it may belong to another cluster with the same prefix")]
@@ -65,7 +67,8 @@ pub struct TagRemoval {
 }
 
 /// What else in the account can depend on a tag.
-struct TagUsers {
+struct TagUsers<'a> {
+    databases: &'a [Database],
     balancers: Vec<LoadBalancer>,
     firewalls: Option<Vec<Firewall>>,
     is_prefix_shared: bool,
@@ -78,6 +81,7 @@ impl TagRemoval {
         spec: &Arc<ClusterSpec>,
         keeps_clones: bool,
         has_twin: bool,
+        databases: &[Database],
     ) -> Result<Self, UndoError> {
         let observation = observer(cloud, spec).read().await?;
         if let Some(lock) = observation.lock() {
@@ -96,8 +100,12 @@ impl TagRemoval {
             }
             _ => spec.is_named_by_prefix(&tag.name) && is_elsewhere(tag, &observation),
         };
-        let users =
-            TagUsers { balancers: balancers?, firewalls, is_prefix_shared: has_twin || tags.iter().any(is_twin) };
+        let users = TagUsers {
+            databases,
+            balancers: balancers?,
+            firewalls,
+            is_prefix_shared: has_twin || tags.iter().any(is_twin),
+        };
         tags.retain(|tag| spec.is_named_by_prefix(&tag.name) || spec.is_named_by_tag(&tag.name));
         // If this is interrupted, old records must not look like the current one, and no clone may outlive the version in use.
         tags.sort_by_key(|tag| (tag.droplets > 0, !spec.is_named_by_tag(&tag.name)));
@@ -194,7 +202,7 @@ fn is_elsewhere(tag: &TagSummary, observation: &Observation) -> bool {
     tag.droplets > observation.members.iter().filter(|member| member.droplet.has_tag(&tag.name)).count() as u64
 }
 
-impl TagUsers {
+impl TagUsers<'_> {
     fn reason_to_keep(&self, tag: &TagSummary, observation: &Observation, spec: &ClusterSpec) -> Option<KeptBecause> {
         let uses = |firewall: &&Firewall| {
             firewall.tags.iter().chain(&firewall.rule_tags).any(|used| used.eq_ignore_ascii_case(&tag.name))
@@ -203,6 +211,8 @@ impl TagUsers {
             Some(KeptBecause::LoadBalancer(balancer.name.clone()))
         } else if let Some(firewall) = self.firewalls.iter().flatten().find(uses) {
             Some(KeptBecause::Firewall(firewall.name.clone()))
+        } else if let Some(database) = self.databases.iter().find(|database| database.trusts_tag(&tag.name)) {
+            Some(KeptBecause::Database(database.name.clone()))
         } else if spec.is_named_by_tag(&tag.name) {
             // The other tags contain a time or a number, so no firewall is set up with them.
             self.firewalls.is_none().then_some(KeptBecause::FirewallsUnknown)

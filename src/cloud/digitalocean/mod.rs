@@ -7,6 +7,7 @@
 mod api_url;
 mod client;
 mod connection;
+mod databases;
 mod droplets;
 mod failure;
 mod http;

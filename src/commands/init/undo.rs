@@ -32,7 +32,14 @@ pub async fn undo(args: &InitArgs, session: &Session, console: Console) -> Resul
     let spec = session.spec();
     let has_twin =
         session.config.clusters.iter().filter(|other| other.spec.clone_prefix == spec.clone_prefix).count() > 1;
-    let removal = TagRemoval::plan(&session.client, spec, args.keep_clones, has_twin).await?;
+    let databases = session.client.databases().await?;
+    let known = databases.as_deref().unwrap_or_default();
+    let removal = TagRemoval::plan(&session.client, spec, args.keep_clones, has_twin, known).await?;
+    if databases.is_none() && removal.removed.iter().any(|tag| spec.is_named_by_tag(tag)) {
+        console.warn(
+            "the token lacks the scope database:read. Check that no managed database trusts a tag that is removed",
+        );
+    }
     let (removed, observation) = (&removal.removed, &removal.observation);
     let version = observation.version_in_use(spec).ok();
     if console.format == OutputFormat::Text {

@@ -17,7 +17,7 @@ mod up;
 pub use down::removal_requests;
 pub use recover::{has_unfinished, unfinished_clones};
 pub use roll::RollingTask;
-pub use up::new_droplet;
+pub use up::{first_tags, new_droplet};
 
 use futures::FutureExt;
 

@@ -122,16 +122,8 @@ pub fn droplet_from(
         return Err(Refusal::SnapshotElsewhere { snapshot: snapshot.name.clone(), region });
     }
     let is_private = spec.clone.public_networking.map_or_else(|| base.is_private(), |is_public| !is_public);
-    let mut tags = vec![spec.tag.clone(), spec.ownership_tag(), operation.pending()];
-    tags.extend(spec.clone.extra_tags.iter().filter(|t| **t != spec.tag).cloned());
-    let is_prepared = observation.preparation_tag(spec).is_some();
-    tags.extend(is_prepared.then(|| UNPREPARED_TAG.to_owned()));
-    if let Some(Membership::ByTag(tag)) = observation.load_balancer.as_ref().map(|balancer| &balancer.membership)
-        && (is_prepared || !spec.clone.check.is_empty())
-    {
-        // It gets this tag after both.
-        tags.retain(|other| other != tag);
-    }
+    let mut tags = first_tags(observation, spec);
+    tags.insert(tags.iter().position(|tag| *tag == spec.ownership_tag()).map_or(0, |at| at + 1), operation.pending());
     Ok(NewDroplet {
         name: name.to_owned(),
         size: observation.clone_size(spec).unwrap_or(&base.size.slug).clone(),
@@ -145,6 +137,21 @@ pub fn droplet_from(
         monitoring: spec.clone.monitoring,
         tags,
     })
+}
+
+/// Returns the tags that a clone has from its creation on, besides those of its operation.
+pub fn first_tags(observation: &Observation, spec: &ClusterSpec) -> Vec<String> {
+    let mut tags = vec![spec.tag.clone(), spec.ownership_tag()];
+    tags.extend(spec.clone.extra_tags.iter().filter(|t| **t != spec.tag).cloned());
+    let is_prepared = observation.preparation_tag(spec).is_some();
+    tags.extend(is_prepared.then(|| UNPREPARED_TAG.to_owned()));
+    if let Some(Membership::ByTag(tag)) = observation.load_balancer.as_ref().map(|balancer| &balancer.membership)
+        && (is_prepared || !spec.clone.check.is_empty())
+    {
+        // It gets this tag after both.
+        tags.retain(|other| other != tag);
+    }
+    tags
 }
 
 /// The requests that add a clone.

@@ -82,6 +82,7 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
         ("DELETE", ["load_balancers", id, "droplets"]) => {
             world.remove_members(id, &droplet_ids(request)?).map(|()| NO_CONTENT)
         }
+        ("GET", ["databases"]) => ok(json!({ "databases": null })),
         ("GET", ["firewalls"]) => request.page("firewalls", &world.firewalls(), documents::firewall),
         ("POST", ["projects", project, "resources"]) => {
             let resources =

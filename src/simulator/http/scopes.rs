@@ -49,6 +49,7 @@ fn for_operation(request: &Request) -> &'static [&'static str] {
         ("DELETE", ["tags", _]) => &["tag:delete"],
         (_, ["tags", ..]) => &["tag:read"],
         (_, ["vpcs"]) => &["vpc:read"],
+        (_, ["databases", ..]) => &["database:read"],
         (_, ["firewalls"]) => &["firewall:read"],
         ("POST", ["projects", ..]) => &["project:update"],
         (_, ["account", "keys"]) => &["ssh_key:read"],
