@@ -40,6 +40,11 @@ pub struct Notification {
 }
 
 impl Notification {
+    pub fn new(cluster: &str, event: NotifyEvent, resolved: Option<NotifyEvent>, text: &str, at: Timestamp) -> Self {
+        let id = format!("{cluster}-{}-{}-{}", event.key(), resolved.unwrap_or(event).key(), at.as_second());
+        Self { id, at, cluster: cluster.to_owned(), event, resolved, text: clean(text).into_owned() }
+    }
+
     /// Returns the body for a webhook.
     pub fn to_json(&self) -> Value {
         json!({
@@ -103,11 +108,8 @@ impl Alerts {
             }
         }
         self.alerts.retain(|_, alert| alert.is_open || elapsed(alert.last_seen, now) < MIN_INTERVAL);
-        let notification = |event: NotifyEvent, resolved: Option<NotifyEvent>, text: String| {
-            let (name, id) = (&cluster.spec.name, resolved.unwrap_or(event).key());
-            let id = format!("{name}-{}-{id}-{}", event.key(), now.as_second());
-            Notification { id, at: now, cluster: name.clone(), event, resolved, text: clean(&text).into_owned() }
-        };
+        let notification =
+            |event, resolved, text: String| Notification::new(&cluster.spec.name, event, resolved, &text, now);
         let started = started.iter().map(|(event, texts)| notification(*event, None, short_list(texts, String::clone)));
         let ended =
             ended.iter().map(|(event, ends)| notification(NotifyEvent::Recovered, Some(*event), describe_ends(ends)));

@@ -20,13 +20,13 @@ use std::time::Duration;
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use tokio::time::{MissedTickBehavior, interval};
 
-use self::alerts::Alerts;
+use self::alerts::{Alerts, Notification};
 pub use self::args::AutoArgs;
 use self::clusters::Clusters;
 use self::notify::Notifier;
 use self::server::Server;
 use self::supervisor::{Heartbeat, ReloadRequests};
-use crate::config::{Config, Environment, Flags, ProgramConfig};
+use crate::config::{Config, Environment, Flags, NotifyEvent, ProgramConfig};
 use crate::program::config_watch::{ConfigWatch, keep_identity};
 use crate::program::console::Console;
 use crate::program::diagnostics;
@@ -71,6 +71,7 @@ pub async fn run(
     let mut notifier = Notifier::start(&session.config.notify);
     tracing::info!("Started dropscale {} for {}", env!("CARGO_PKG_VERSION"), clusters.names());
     let (mut alerts, mut heartbeat) = (HashMap::new(), Heartbeat::default());
+    let mut file = ConfigFile { args, global, environment, session: &session, is_invalid: false };
     let mut checks = interval(CHECK_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -79,7 +80,7 @@ pub async fn run(
             () = console.closed() => break,
             () = reloads.receive() => {
                 supervisor::notify("RELOADING=1");
-                if let Some(new) = read_config(args, global, environment, &session) {
+                if let Some(new) = file.read(&clusters, &notifier) {
                     if new.api_url != session.config.api_url {
                         tracing::warn!("Restart dropscale to use the new api_url");
                     }
@@ -89,7 +90,7 @@ pub async fn run(
                 supervisor::notify("READY=1");
             }
             _ = checks.tick() => {
-                if watch.is_changed() && let Some(mut new) = read_config(args, global, environment, &session) {
+                if watch.is_changed() && let Some(mut new) = file.read(&clusters, &notifier) {
                     let waiting = keep_identity(&mut new, &config);
                     if !waiting.is_empty() {
                         tracing::warn!("Reload or restart dropscale to use the new {}", waiting.join(", "));
@@ -102,7 +103,8 @@ pub async fn run(
                 clusters.apply_configuration().await;
                 send_notifications(&clusters, &mut alerts, &notifier);
                 let is_healthy = !clusters.is_any_stuck();
-                heartbeat.send(&clusters.summary(), is_healthy);
+                let warning = if file.is_invalid { "Invalid configuration, see the log. " } else { "" };
+                heartbeat.send(&format!("{warning}{}", clusters.summary()), is_healthy);
                 if is_healthy {
                     notifier.send_heartbeat();
                 }
@@ -132,18 +134,40 @@ fn apply(new: Config, config: &mut Config, clusters: &mut Clusters<'_>, notifier
     *config = new;
 }
 
-/// Reads the configuration again. An invalid one changes nothing.
-fn read_config(args: &AutoArgs, global: &Global, environment: &Environment, session: &Session) -> Option<Config> {
-    let flags = Flags { any_cluster: args.all, ..global.flags.clone() };
-    match ProgramConfig::load(&flags, environment) {
-        Ok(ProgramConfig { config, hooks }) => {
-            session.hooks.configure(&config.ssh, &hooks);
-            config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-            Some(config)
+/// The configuration on disk. While it is invalid, the service would not survive a restart.
+struct ConfigFile<'a> {
+    args: &'a AutoArgs,
+    global: &'a Global,
+    environment: &'a Environment,
+    session: &'a Session,
+    is_invalid: bool,
+}
+
+impl ConfigFile<'_> {
+    /// Reads it again. An invalid one changes nothing.
+    fn read(&mut self, clusters: &Clusters<'_>, notifier: &Notifier) -> Option<Config> {
+        const PROBLEM: &str =
+            "the configuration is invalid. dropscale goes on with the old one, but cannot be restarted";
+        let loaded =
+            ProgramConfig::load(&Flags { any_cluster: self.args.all, ..self.global.flags.clone() }, self.environment);
+        if std::mem::replace(&mut self.is_invalid, loaded.is_err()) != self.is_invalid {
+            // The mistakes stay in the log, since they can quote a secret.
+            let (event, resolved, text) = if self.is_invalid {
+                (NotifyEvent::CannotScale, None, format!("{PROBLEM}. See its log"))
+            } else {
+                (NotifyEvent::Recovered, Some(NotifyEvent::CannotScale), "The configuration is valid again".to_owned())
+            };
+            for cluster in clusters.running().borrow().iter() {
+                notifier.send(&Notification::new(cluster.name(), event, resolved, &text, clusters.now()));
+            }
         }
-        Err(errors) => {
-            tracing::error!("Keeping the old configuration, because the new one is invalid: {errors}");
-            None
-        }
+        let ProgramConfig { config, hooks } = loaded
+            .inspect_err(|errors| {
+                tracing::error!("Keeping the old configuration, because the new one is invalid: {errors}")
+            })
+            .ok()?;
+        config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        self.session.hooks.configure(&config.ssh, &hooks);
+        Some(config)
     }
 }
