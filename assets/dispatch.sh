@@ -14,14 +14,17 @@ case $SSH_ORIGINAL_COMMAND in
     ;;
 esac
 
-# How dropscale asks a shell for a command and for the proof of its end.
-wrapper='"${SHELL:-sh}" -c "$(echo echo dropscale-ready; printenv DROPSCALE_COMMAND)"; echo dropscale-exit $?'
+# How dropscale asks for a command and the proof of its end, and how `doctor --ssh` asks whether it may.
+run='"${SHELL:-sh}" -c "$(echo echo dropscale-ready; printenv DROPSCALE_COMMAND)"; echo dropscale-exit $?'
+ask='echo dropscale-ready; echo dropscale-exit 0'
 
 for allowed; do
     quoted=$(printf '%s\n' "$allowed" | sed "s/['\\!]/'\\\\&'/g")
-    if [ "$SSH_ORIGINAL_COMMAND" = "exec env 'DROPSCALE_COMMAND=$quoted' sh -c '$wrapper'" ]; then
-        DROPSCALE_COMMAND=$allowed exec /bin/sh -c "$wrapper" < /dev/null
-    fi
+    for script in "$run" "$ask"; do
+        if [ "$SSH_ORIGINAL_COMMAND" = "exec env 'DROPSCALE_COMMAND=$quoted' sh -c '$script'" ]; then
+            DROPSCALE_COMMAND=$allowed exec /bin/sh -c "$script" < /dev/null
+        fi
+    done
 done
 
 echo 'the key does not allow this command. Compare its line in authorized_keys with the configuration' >&2

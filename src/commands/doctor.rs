@@ -1,18 +1,19 @@
 //! `doctor`: explains what is wrong with a cluster and how to solve it. With `--fix` it does what `auto` does before it scales.
 
+use std::cmp::Reverse;
 use std::fmt::Write;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
 use serde_json::{Value, json};
 
 use super::operator::Operator;
 use super::scale::{confirm, result};
 use super::{rehearse, text};
 use crate::cloud::{Cloud, CloudErrorKind};
-use crate::cluster::plural;
-use crate::config::Origin;
-use crate::doctor::{Diagnosis, Facts, MissingScopes, Program, Topic, check_databases, diagnose};
+use crate::cluster::{Observation, plural};
+use crate::config::{Origin, Receiver};
+use crate::doctor::{Diagnosis, Facts, MissingScopes, Program, Topic, check_by_login, check_databases, diagnose};
 use crate::findings::Level;
 use crate::hook::is_executable;
 use crate::next::Goal;
@@ -23,6 +24,7 @@ use crate::program::json::progress;
 use crate::program::options::OutputFormat;
 use crate::program::session::Session;
 use crate::scaling::{OperationState, expired_tags};
+use crate::service::send_test;
 use crate::worker::Evaluation;
 
 /// The arguments of `doctor`.
@@ -39,8 +41,28 @@ pub struct DoctorArgs {
     pub yes: bool,
 }
 
+/// What `doctor` only tries on request, since others notice it.
+#[derive(Debug, Clone, Copy, Default, Args)]
+pub struct Trials {
+    /// Log in to the base droplet as you, to look for a database and cron jobs, and to try the key for hooks and the fast path
+    #[arg(long, conflicts_with_all = ["change", "report"], help_heading = None)]
+    ssh: bool,
+    /// Send a test to the receivers of notifications
+    #[arg(long, conflicts_with_all = ["change", "report"], help_heading = None)]
+    notify: bool,
+}
+
+pub fn add_flags(doctor: Command) -> Command {
+    let about = doctor.get_about().cloned().unwrap_or_default();
+    Trials::augment_args(doctor).about(about)
+}
+
+pub fn trials(matches: &ArgMatches) -> Result<Trials, clap::Error> {
+    matches.subcommand_matches("doctor").map_or_else(|| Ok(Trials::default()), Trials::from_arg_matches)
+}
+
 /// Runs the command.
-pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+pub async fn run(args: &DoctorArgs, trials: Trials, session: &Session, console: Console) -> Result<Exit, Failure> {
     if args.rehearse {
         return Box::pin(rehearse::run(args.yes, None, session, console)).await;
     }
@@ -59,8 +81,10 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
         }
         evaluation => evaluation?,
     };
-    let found = check(session, &evaluation).await;
     let observation = &evaluation.observation;
+    let mut found = check(session, &evaluation).await;
+    found.extend(Box::pin(run_trials(trials, observation, session, console)).await?);
+    found.sort_by_key(|diagnosis| Reverse(diagnosis.level));
     let is_half_done = observation.members.iter().any(|it| it.stage().needs_operation() || it.is_rolling());
     if let Some(lock) = observation.lock().filter(|_| args.fix && is_half_done) {
         return Err(Refusal::in_flight(lock, observation.at).into());
@@ -89,6 +113,37 @@ pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Resu
     };
     console.show(|| document(&found, &operations), text)?;
     Ok(exit_code(&found))
+}
+
+async fn run_trials(
+    trials: Trials,
+    observation: &Observation,
+    session: &Session,
+    console: Console,
+) -> Result<Vec<Diagnosis>, Failure> {
+    let (spec, mut found) = (session.spec(), Vec::new());
+    if trials.notify {
+        if session.dry_run {
+            return Err(Refusal::DryRun.into());
+        }
+        // A heartbeat would hide that the service is down.
+        let receivers =
+            session.config.notify.iter().map(|it| &it.receiver).filter(|it| !matches!(it, Receiver::Heartbeat(_)));
+        for receiver in receivers {
+            console.progress(&format!("Notifying {receiver} …"));
+            let result = send_test(receiver, &spec.name, observation.at).await;
+            found.push(Diagnosis::of_notification(&receiver.to_string(), result));
+        }
+        if found.is_empty() {
+            return Err(Failure::new(Exit::Usage, "there is no receiver. docs/production.md explains [[notify]]"));
+        }
+    }
+    if let Some(base) = observation.base_member().filter(|_| trials.ssh) {
+        console.progress("Logging in …");
+        let hooks = session.client.hooks().of_cluster(&spec.name);
+        found.extend(check_by_login(&session.config.ssh, &base.droplet, &hooks, session.policy().fast_path).await);
+    }
+    Ok(found)
 }
 
 /// Makes all checks. The scopes for changes only matter if changes are allowed.

@@ -1,12 +1,35 @@
 //! `info`: shows the configuration, the origin of each value, and the cloud resources that it refers to.
 
-use super::text;
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use serde_json::json;
+
+use super::{Global, text};
 use crate::cloud::Cloud;
+use crate::config::{Environment, Flags, ProgramConfig};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::json;
 use crate::program::options::OutputFormat;
 use crate::program::session::Session;
+
+/// Adds `--check` to the command.
+pub fn add_flag(info: Command) -> Command {
+    let help = "Only check the configuration. Needs no token, and sends no request";
+    info.arg(Arg::new("check").long("check").action(ArgAction::SetTrue).help_heading(None).help(help))
+}
+
+pub fn is_check(matches: &ArgMatches) -> bool {
+    matches.subcommand_matches("info").is_some_and(|info| info.get_flag("check"))
+}
+
+/// Fails if the service would not start with the configuration.
+pub fn check(global: &Global, environment: &Environment, console: Console) -> Result<Exit, Failure> {
+    let config = ProgramConfig::load(&Flags { any_cluster: true, ..global.flags.clone() }, environment)?.config;
+    config.warnings.iter().for_each(|warning| console.warn(warning));
+    let text = "The configuration is valid";
+    console.show(|| json!({ "success": true, "msg": text }), || format!("{text}\n"))?;
+    Ok(Exit::Done)
+}
 
 /// Shows the configuration, even if the API cannot be reached.
 pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {

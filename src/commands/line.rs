@@ -7,7 +7,7 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use super::{
     AdoptArgs, AttachArgs, AutoArgs, BacktestArgs, DemoArgs, DeployArgs, DoctorArgs, DownArgs, DropletArgs, Global,
     HistoryArgs, InitArgs, LimitsArgs, LogsArgs, Output, PauseArgs, RunArgs, ScaleArgs, SimulateArgs, SshArgs,
-    StatusArgs, TopArgs, UnlockArgs, UpArgs, help, hosts, reboot, report,
+    StatusArgs, TopArgs, UnlockArgs, UpArgs, doctor, help, hosts, info, reboot, report,
 };
 
 /// These commands change something without asking. Scripts pass `--yes` to them all the same.
@@ -20,7 +20,10 @@ fn accept_yes(command: clap::Command) -> clap::Command {
 #[doc(hidden)]
 #[must_use]
 pub fn command() -> clap::Command {
-    Cli::command().subcommands([reboot::command(), hosts::command()]).mut_subcommand("doctor", report::add_flag)
+    Cli::command()
+        .subcommands([reboot::command(), hosts::command()])
+        .mut_subcommand("doctor", |it| doctor::add_flags(report::add_flag(it)))
+        .mut_subcommand("info", info::add_flag)
 }
 
 fn commands() -> clap::Command {
@@ -31,6 +34,8 @@ fn commands() -> clap::Command {
 #[derive(Debug, Default)]
 pub struct LaterArgs {
     pub report: Option<PathBuf>,
+    pub trials: doctor::Trials,
+    pub only_checks_config: bool,
     pub reboot: Option<reboot::RebootArgs>,
     pub hosts: Option<hosts::HostsArgs>,
 }
@@ -39,6 +44,8 @@ pub struct LaterArgs {
 pub fn parse(matches: &ArgMatches) -> Result<(Cli, LaterArgs), clap::Error> {
     let later = LaterArgs {
         report: report::path(matches).map(Into::into),
+        trials: doctor::trials(matches)?,
+        only_checks_config: info::is_check(matches),
         reboot: reboot::args(matches).transpose()?,
         hosts: hosts::args(matches).transpose()?,
     };

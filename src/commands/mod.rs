@@ -128,6 +128,7 @@ fn dispatch(cli: &Cli, later: &LaterArgs, environment: &Environment, console: Co
         return look(global, environment, console, async |it| hosts::run(args, it, console).await);
     }
     match &cli.command {
+        Some(CliCommand::Info) if later.only_checks_config => info::check(global, environment, console),
         Some(CliCommand::Info) => block_on(info::run(&open()?, console)),
         Some(CliCommand::Status(args)) => {
             look(global, environment, console, async |it| status::run(args, it, console).await)
@@ -166,7 +167,7 @@ fn dispatch(cli: &Cli, later: &LaterArgs, environment: &Environment, console: Co
                 diagnostics::start(global, console);
                 block_on(report::run(path, args, global, environment, console))
             }
-            None => change(&open()?, console, async |it| doctor::run(args, it, console).await),
+            None => change(&open()?, console, async |it| doctor::run(args, later.trials, it, console).await),
         },
         Some(CliCommand::Ssh(args)) => {
             look(global, environment, console, async |it| ssh::run(args, it, global.dry_run, console).await)

@@ -12,6 +12,7 @@ mod findings;
 mod jobs;
 mod limits;
 mod load_balancer;
+mod login;
 mod missing;
 pub mod rehearse;
 pub(crate) mod report;
@@ -26,6 +27,7 @@ use std::cmp::Reverse;
 pub(crate) use clones::clone_differences;
 pub(crate) use databases::check_databases;
 pub use facts::{Facts, Program};
+pub(crate) use login::check_by_login;
 use serde::Serialize;
 pub use token::{MissingScopes, SCOPES};
 
@@ -87,6 +89,20 @@ impl Diagnosis {
     #[must_use]
     pub fn of_configuration(warning: &str) -> Self {
         Self::new(Level::Warning, Topic::Configuration, warning.to_owned(), "", String::new())
+    }
+
+    /// The result of a test notification.
+    pub(crate) fn of_notification(receiver: &str, result: Result<(), String>) -> Self {
+        let (level, problem, consequence, solution) = match result {
+            Ok(()) => (Level::Info, format!("sent a test to {receiver}, as you"), "", "Check that it has arrived"),
+            Err(error) => (
+                Level::Error,
+                format!("cannot notify {receiver} ({error})"),
+                "Problems go unnoticed.",
+                "Correct it in `notify`",
+            ),
+        };
+        Self::new(level, Topic::Configuration, problem, consequence, solution.to_owned())
     }
 
     fn new(level: Level, about: Topic, problem: String, consequence: &str, solution: String) -> Self {

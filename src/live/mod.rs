@@ -16,6 +16,7 @@ mod timeline;
 pub(crate) use anomaly::{Anomaly, find_anomalies};
 pub(crate) use periods::LoadWatch;
 pub(crate) use programs::{ProgramTotal, sum_programs};
+pub(crate) use remote::{ProbeFailure, try_probe};
 pub use sample::{Disk, Gauge, LiveSample, ProgramUsage, Scan};
 pub(crate) use sample::{SCAN_INTERVAL_S, format_bytes};
 pub use sampler::{LiveBatch, LiveSink, LiveSource, LiveUpdate, Sampler};

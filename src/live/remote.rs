@@ -31,12 +31,32 @@ impl LiveSource for Ssh {
     }
 }
 
-/// Reports samples until the connection fails. Only one request is pending at a time.
-async fn connect(ssh: &Ssh, droplet: &Droplet, sink: &mut LiveSink) -> Result<Infallible, SshError> {
+/// Why a droplet delivers no values.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ProbeFailure {
+    #[error(transparent)]
+    Login(SshError),
+    #[error(transparent)]
+    Response(SshError),
+}
+
+/// Asks the probe once.
+pub(crate) async fn try_probe(ssh: &Ssh, droplet: &Droplet) -> Result<(), ProbeFailure> {
+    let mut probe = start(ssh, droplet).await.map_err(ProbeFailure::Login)?;
+    let response = timeout(RESPONSE_TIMEOUT, request(&mut probe, &mut ProbeParser::default(), 0)).await;
+    response.unwrap_or(Err(SshError::NoResponse(RESPONSE_TIMEOUT))).map_err(ProbeFailure::Response)
+}
+
+async fn start(ssh: &Ssh, droplet: &Droplet) -> Result<RemoteProcess, SshError> {
     let script: Vec<&str> = PROBE.lines().map(str::trim).filter(|line| !line.starts_with('#')).collect();
     // `assets/dispatch.sh` recognises the request by its comment, and runs the probe that is installed.
     let command = format!("# dropscale-probe\nexec {}", join_for_any_shell(&["sh", "-c", &script.join("\n")]));
-    let (mut probe, mut parser) = (ssh.start_stream(droplet, &command).await?, ProbeParser::default());
+    ssh.start_stream(droplet, &command).await
+}
+
+/// Reports samples until the connection fails. Only one request is pending at a time.
+async fn connect(ssh: &Ssh, droplet: &Droplet, sink: &mut LiveSink) -> Result<Infallible, SshError> {
+    let (mut probe, mut parser) = (start(ssh, droplet).await?, ProbeParser::default());
     let mut useless = 0;
     while useless < MAX_RESPONSES_WITHOUT_SAMPLE {
         let second = sink.next_second().await;

@@ -24,6 +24,7 @@ use self::alerts::{Alerts, Notification};
 pub use self::args::AutoArgs;
 use self::clusters::Clusters;
 use self::notify::Notifier;
+pub(crate) use self::notify::send_test;
 use self::server::Server;
 use self::supervisor::{Heartbeat, ReloadRequests};
 use crate::config::{Config, Environment, Flags, NotifyEvent, ProgramConfig};

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use reqwest::StatusCode;
 use reqwest::redirect::Policy;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
@@ -27,6 +28,16 @@ const MAX_DELAY: Duration = Duration::from_secs(300);
 
 /// A notification that is older than this is not sent again.
 const MAX_AGE: Duration = Duration::from_secs(86_400);
+
+/// The variables that a command gets, and the fields of the document that they have.
+const VARIABLES: [(&str, &str); 6] = [
+    ("DROPSCALE_ID", "id"),
+    ("DROPSCALE_TIME", "time"),
+    ("DROPSCALE_CLUSTER", "cluster"),
+    ("DROPSCALE_EVENT", "event"),
+    ("DROPSCALE_RESOLVED", "resolved"),
+    ("DROPSCALE_MESSAGE", "message"),
+];
 
 /// Sends notifications to the configured receivers.
 pub struct Notifier {
@@ -52,7 +63,9 @@ impl Notifier {
             let (sender, queue) = mpsc::channel(MAX_WAITING);
             let receiver = notify.receiver.clone();
             let name = receiver.to_string();
-            tokio::spawn(deliver(name, queue, async move |notification: &_| send(&receiver, notification).await));
+            tokio::spawn(deliver(name, queue, async move |notification: &_| {
+                send(&receiver, &Notification::to_json(notification)).await
+            }));
             (notify.clone(), sender)
         };
         self.receivers = config.iter().map(keep_or_start).collect();
@@ -134,19 +147,29 @@ enum SendError {
     Temporary(String),
 }
 
-/// Sends a notification once.
-async fn send(receiver: &Receiver, notification: &Notification) -> Result<(), SendError> {
+/// Sends a test to a receiver, once.
+pub async fn send_test(receiver: &Receiver, cluster: &str, now: Timestamp) -> Result<(), String> {
+    let test = json!({
+        "id": format!("{cluster}-test-{}", now.as_second()), "time": format!("{now:.0}"), "cluster": cluster, "event": "test",
+        "resolved": null, "message": "This is a test from `dropscale doctor --notify`",
+    });
+    send(receiver, &test).await.map_err(|error| error.to_string())
+}
+
+/// Sends the document of a notification once.
+async fn send(receiver: &Receiver, notification: &Value) -> Result<(), SendError> {
+    let field = |name: &str| notification[name].as_str().unwrap_or_default().to_owned();
     match receiver {
-        Receiver::Webhook(url) => request(url, Some(notification.to_json().to_string())).await,
+        Receiver::Webhook(url) => request(url, Some(notification.to_string())).await,
         Receiver::Heartbeat(url) => request(url, None).await,
         Receiver::Slack(url) => {
-            let text = format!("{}: {}", notification.cluster, notification.text);
+            let text = format!("{}: {}", field("cluster"), field("message"));
             let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
             request(url, Some(json!({ "text": text }).to_string())).await
         }
         Receiver::Command(words) => {
-            let (words, variables) = (words.clone(), variables(notification).into());
-            let result = Processes.run(HookCall { words, variables, limit: TIMEOUT, has_output: false }).await;
+            let (words, variables) = (words.clone(), VARIABLES.map(|(variable, name)| (variable, field(name))).into());
+            let result = Processes.run(HookCall { words, variables, limit: TIMEOUT, has_output: true }).await;
             result.map(drop).map_err(|error| SendError::Temporary(error.to_string()))
         }
     }
@@ -182,23 +205,9 @@ fn http_error(status: StatusCode) -> SendError {
     if is_rejected { SendError::Rejected(text) } else { SendError::Temporary(text) }
 }
 
-/// The variables that a command gets.
-fn variables(notification: &Notification) -> [(&'static str, String); 6] {
-    [
-        ("DROPSCALE_ID", notification.id.clone()),
-        ("DROPSCALE_TIME", format!("{:.0}", notification.at)),
-        ("DROPSCALE_CLUSTER", notification.cluster.clone()),
-        ("DROPSCALE_EVENT", notification.event.key().to_owned()),
-        ("DROPSCALE_RESOLVED", notification.resolved.map_or("", |event| event.key()).to_owned()),
-        ("DROPSCALE_MESSAGE", notification.text.clone()),
-    ]
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Mutex;
-
-    use jiff::Timestamp;
 
     use super::*;
     use crate::config::NotifyEvent;

@@ -81,6 +81,17 @@ impl Ssh {
         self.run_until(droplet, &command, future::pending()).await
     }
 
+    /// Fails if the key does not allow a command. That is not run.
+    pub(crate) async fn try_key(&self, droplet: &Droplet, line: &str, limit: Duration) -> Result<(), SshError> {
+        let command = RemoteCommand { line: line.to_owned(), input: Arc::default(), limit };
+        self.log_in(droplet, proof::trial_request(line))
+            .await?
+            .complete(&command, future::pending())
+            .await
+            .exit
+            .map(drop)
+    }
+
     /// Runs a command. If `stop` resolves first, returns what it has written so far.
     pub(crate) async fn run_until(
         &self,

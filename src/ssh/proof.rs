@@ -14,8 +14,16 @@ const WRAPPER: &str =
 
 /// Returns the request that runs a line in the user's shell, and then prints the proof.
 pub(super) fn request(line: &str) -> String {
-    let variable = format!("DROPSCALE_COMMAND={line}");
-    format!("exec {}", join_for_any_shell(&["env", &variable, "sh", "-c", WRAPPER]))
+    wrap(line, WRAPPER)
+}
+
+/// Returns the request that only asks whether a key may run a line.
+pub(super) fn trial_request(line: &str) -> String {
+    wrap(line, "echo dropscale-ready; echo dropscale-exit 0")
+}
+
+fn wrap(line: &str, script: &str) -> String {
+    format!("exec {}", join_for_any_shell(&["env", &format!("DROPSCALE_COMMAND={line}"), "sh", "-c", script]))
 }
 
 /// Removes the proof from an output, and returns its exit code. What the command has left in the background can print after it.

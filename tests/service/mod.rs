@@ -362,3 +362,70 @@ fn a_heartbeat_says_that_the_service_works() {
     service.stop();
     assert!(receiver.lines()[0].starts_with("GET /ping-secret"), "{:?}", receiver.lines());
 }
+
+#[test]
+fn an_invalid_configuration_shows_in_the_status_and_is_notified_until_it_is_corrected() {
+    let (api, receiver) = (Api::new(0, 0.05), Server::always(200, ""));
+    let mut service =
+        Service::start(&api, &format!("[[notify]]\nwebhook = '{}'\n{}", receiver.address, cluster("web", "web")), &[]);
+    service.wait_for("Started");
+    let path = service.home.path().join("config.toml");
+    let valid = fs::read_to_string(&path).unwrap();
+    let check = || {
+        Command::new(env!("CARGO_BIN_EXE_dropscale"))
+            .env_clear()
+            .args(["info", "--check", "--config"])
+            .arg(&path)
+            .output()
+    };
+    for (text, code, status) in [("bot = 'hunter2'", 2, "Invalid configuration, see the log. "), ("", 0, "")] {
+        fs::write(&path, format!("{valid}{text}")).unwrap();
+        assert_eq!(check().unwrap().status.code(), Some(code));
+        service.signal(Signal::HUP);
+        service.wait_for_systemd("RELOADING=1");
+        service.wait_for_systemd(&format!("STATUS={status}web: 1 of 1 serving"));
+    }
+    let deadline = Instant::now() + PATIENCE;
+    while receiver.asked().len() < 2 && Instant::now() < deadline {
+        std::thread::yield_now();
+    }
+    let events =
+        receiver.asked().into_iter().map(|asked| serde_json::from_str::<Value>(&asked.body).unwrap()["event"].clone());
+    assert_eq!(events.collect::<Vec<_>>(), ["cannot_scale", "recovered"]);
+}
+
+#[test]
+fn the_journal_of_systemd_gets_priorities_and_no_second_time() {
+    use std::os::unix::fs::MetadataExt;
+    let (api, home) = (Api::new(0, 0.05), tempfile::tempdir().unwrap());
+    let (reader, writer) = std::io::pipe().unwrap();
+    let stream = fs::File::from(std::os::fd::OwnedFd::from(writer));
+    let about = stream.metadata().unwrap();
+    let mut command = crate::commands::program(home.path(), &api.url, &["auto", "--watch", "-o", "text"]);
+    command.env("CLUSTER_TAG", "none").env("JOURNAL_STREAM", format!("{}:{}", about.dev(), about.ino()));
+    let mut child = command.stdout(stream.try_clone().unwrap()).stderr(stream).spawn().unwrap();
+    let lines: Vec<String> = lines(reader).iter().take(2).collect();
+    child.kill().and_then(|()| child.wait()).unwrap();
+    assert!(lines[0].starts_with("<6>INFO  Started") && lines[1].starts_with("<3>ERROR none: "), "{lines:?}");
+}
+
+#[test]
+fn the_doctor_sends_a_test_and_shows_the_error_of_a_command() {
+    let (api, home, receiver) = (Api::new(0, 0.05), tempfile::tempdir().unwrap(), Server::always(200, ""));
+    let url = &receiver.address;
+    let notify = format!(
+        "notify = [{{ webhook = '{url}', events = ['disk_full'] }}, {{ heartbeat = '{url}/beat' }}, \
+         {{ command = ['sh', '-c', 'echo no $DROPSCALE_EVENT >&2; exit 9'] }}]"
+    );
+    fs::write(home.path().join("config.toml"), notify).unwrap();
+    let mut command =
+        crate::commands::program(home.path(), &api.url, &["doctor", "--notify", "--config", "config.toml"]);
+    let output = command.current_dir(&home).output().unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert!(
+        text.contains("cannot notify command sh (exit status: 9: no test)") && text.contains("sent a test to webhook"),
+        "{text}"
+    );
+    assert_eq!((output.status.code(), receiver.asked().len()), (Some(1), 1));
+    assert!(receiver.asked()[0].body.contains(r#""event":"test""#));
+}

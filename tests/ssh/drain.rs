@@ -1,7 +1,8 @@
 //! The hooks and the key of the manual, with a real `sshd`.
 
 use std::fs;
-use std::process::Command;
+use std::io::Read;
+use std::process::{Command, Stdio};
 
 use super::fleet::Fleet;
 use crate::jobs::commands::{QUICK, program};
@@ -95,4 +96,35 @@ fn the_dispatcher_runs_nothing_that_a_request_adds() {
         assert_eq!(output.status.success(), request.contains("probe"), "{request}: {output:?}");
     }
     assert!(!fleet.path("web001/ran").exists() && !was_asked(&fleet, "stop worker"));
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn the_doctor_tries_the_key_without_stopping_the_worker() {
+    let without_entry = key_options().replace("'systemctl stop worker' ", "");
+    for (options, failures) in [("", 0), (key_options(), 0), (&without_entry, 1), (RELEASED_PROBE, 2)] {
+        let fleet = workers(options, "true");
+        fleet.write("config.toml", &(fs::read_to_string(fleet.path("config.toml")).unwrap() + "fast_path = true"));
+        let output = run(&fleet, &["doctor", "--ssh", "-o", "text"]);
+        assert_eq!(output.matches("cannot run on base").count(), failures, "{output}");
+        assert_eq!(output.contains("could not be searched"), !options.is_empty(), "{output}");
+        assert!(output.contains("as you, with your keys"), "{output}");
+        assert!(!fs::read_to_string(fleet.path("base/asked")).unwrap_or_default().contains("stop"));
+    }
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn the_doctor_notes_a_database_on_the_base_droplet() {
+    let fleet = workers("", "true");
+    // A process has the name of its script.
+    fleet.write_program("mariadbd", "echo started; read line");
+    let mut server = Command::new(fleet.path("mariadbd")).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    server.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+    let output = run(&fleet, &["doctor", "--ssh", "-o", "text"]);
+    server.wait().unwrap();
+    assert!(output.contains("base runs a database (mariadbd"), "{output}");
+    let locked = workers("", "true");
+    locked.refuse_key("base");
+    assert!(run(&locked, &["doctor", "--ssh"]).contains("cannot log in to base: permission denied"));
 }
