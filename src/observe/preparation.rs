@@ -16,7 +16,9 @@ impl<C: Cloud> Observer<C> {
                 let base = observation.members.iter_mut().find(|member| Some(member.droplet.id) == observation.base);
                 let tag = preparation_tag(&self.spec.clone_prefix, preparation.timeout);
                 self.missing_preparation_tag = Some(tag.clone());
-                base.into_iter().for_each(|base| base.droplet.tags.push(tag.clone()));
+                if let Some(base) = base {
+                    base.droplet.tags.push(tag);
+                }
             }
             (None, None) | (Some(_), Some(_)) => {}
         }

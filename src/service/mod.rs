@@ -164,7 +164,7 @@ impl ConfigFile<'_> {
         }
         let ProgramConfig { config, hooks } = loaded
             .inspect_err(|errors| {
-                tracing::error!("Keeping the old configuration, because the new one is invalid: {errors}")
+                tracing::error!("Keeping the old configuration, because the new one is invalid: {errors}");
             })
             .ok()?;
         config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
