@@ -40,10 +40,10 @@ pub use name::{PrefixError, check_prefix, clone_number, free_clone_names};
 pub use observation::{MAX_NEW_DROPLETS, Observation};
 pub use problem::Problem;
 pub use releases::record::{ReleaseKind, ReleaseRecord};
-pub(crate) use releases::release::deploying_tag;
 pub use releases::release::{
     Release, ReleaseState, Trial, Version, parse_releasing, parse_replaces, releasing_tag, replaces_tag,
 };
+pub(crate) use releases::release::{deploying_tag, renewing_tag};
 pub use releases::verdict::{ReleaseFailure, Unchecked, Verdict};
 pub(crate) use resources::database::{Database, TrustedSource};
 pub use resources::droplet::{Address, Droplet, DropletId, DropletStatus, IDLE_FREE_MEMORY, Image, Role, Size};

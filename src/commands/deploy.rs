@@ -1,8 +1,8 @@
 //! `deploy`: releases a new version to all clones, and waits until that has ended. Any machine that scales the cluster continues if this
 //! one stops.
 
-use clap::Args;
-use serde_json::json;
+use clap::{Arg, ArgAction, ArgMatches, Args, Command};
+use serde_json::{Value, json};
 
 use super::scale::{CONFIRMED, Preview, reporter};
 use crate::cluster::{Droplet, Image, Observation};
@@ -14,7 +14,7 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
 use crate::program::signals::Signals;
 use crate::release::{Deployment, ReleaseProgress, Rollout, describe_end, unused_snapshots};
-use crate::scaling::{Change, OperationKind, Plan};
+use crate::scaling::{Change, OperationKind, Plan, PlannedDroplets};
 use crate::setup::{SetupError, SnapshotTaker};
 use crate::text::capitalize;
 use crate::worker::{ReleaseEnd, ReleaseError};
@@ -45,17 +45,30 @@ pub struct DeployArgs {
     pub yes: bool,
 }
 
+/// Adds `--renew` to the command.
+pub fn add_flag(deploy: Command) -> Command {
+    let help =
+        "Replace the clones although the snapshot is in use, for new SSH keys or user data. Takes no new snapshot";
+    deploy.arg(
+        Arg::new("renew").long("renew").action(ArgAction::SetTrue).conflicts_with("undo").help_heading(None).help(help),
+    )
+}
+
+pub fn is_renewal(matches: &ArgMatches) -> bool {
+    matches.subcommand_matches("deploy").is_some_and(|deploy| deploy.get_flag("renew"))
+}
+
 /// Runs the command.
-pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+pub async fn run(args: &DeployArgs, renews: bool, session: &Session, console: Console) -> Result<Exit, Failure> {
     let command = DeployCommand { args, session, console };
     let mut controller = session.scaling_controller();
     let observation = controller.read_for_release().await?;
-    let deployment = command.read_request(&observation).await?;
+    let deployment = command.read_request(renews, &observation).await?;
     let mut deployment = command.offer_retirement(deployment, &observation);
     let base = &observation.require_base(session.spec()).map_err(Refusal::from)?.droplet;
     let plan = match command.plan(&deployment, &observation) {
         Err(Refusal::NotReleased(nothing @ NotReleased::InUse { .. })) => {
-            return command.report(Exit::Done, &nothing.to_string(), &observation);
+            return command.report_nothing(&nothing, &deployment, &observation);
         }
         plan => plan?,
     };
@@ -83,7 +96,7 @@ struct DeployCommand<'a> {
 
 impl DeployCommand<'_> {
     /// Returns what the arguments ask for.
-    async fn read_request(&self, observation: &Observation) -> Result<Deployment, Failure> {
+    async fn read_request(&self, renews: bool, observation: &Observation) -> Result<Deployment, Failure> {
         let (args, spec, size) = (self.args, self.session.spec(), self.args.size.as_deref());
         let running =
             Deployment::resume(observation).filter(|running| size.is_none_or(|size| size == running.version().size));
@@ -99,8 +112,12 @@ impl DeployCommand<'_> {
                 Deployment::of(&image.map_err(|_| no_snapshot(name, observation))?, size, observation, spec)?
             }
             (None, Some(running)) => running,
+            (None, None) if renews => {
+                Deployment::of(observation.require_snapshot(spec).map_err(Refusal::from)?, size, observation, spec)?
+            }
             (None, None) => Deployment::of_new_snapshot(size, observation, spec)?,
         };
+        let deployment = if renews { deployment.renewing() } else { deployment };
         Ok(Deployment { is_strict: args.strict, ..deployment }.with_options(args.extra, args.retire_base))
     }
 
@@ -120,7 +137,12 @@ impl DeployCommand<'_> {
     }
 
     /// Shows the plan and asks for confirmation. Returns false in a dry run.
-    fn confirm(&self, mut plan: Plan, deployment: &Deployment) -> Result<bool, Failure> {
+    fn confirm(&self, plan: Plan, deployment: &Deployment) -> Result<bool, Failure> {
+        let question = OperationKind::DEPLOY.questions[0];
+        self.preview(plan, deployment).confirm(self.args.yes, question, Stream::Out, self.session, self.console)
+    }
+
+    fn preview(&self, mut plan: Plan, deployment: &Deployment) -> Preview {
         let name = &deployment.snapshot;
         for text in plan.warnings.iter_mut().chain([&mut plan.text]) {
             *text = self.session.command_flags.complete(text);
@@ -129,7 +151,7 @@ impl DeployCommand<'_> {
         preview.document["plan"]["text"] = json!(plan.text);
         preview.document["plan"]["version"] = json!({ "snapshot": name, "size": deployment.version().size });
         preview.document["requests"] = json!(plan.requests);
-        preview.confirm(self.args.yes, OperationKind::DEPLOY.questions[0], Stream::Out, self.session, self.console)
+        preview
     }
 
     async fn take_snapshot(&self, base: &Droplet, name: &str, signals: &mut Signals) -> Result<Image, Failure> {
@@ -178,7 +200,43 @@ impl DeployCommand<'_> {
         Err(Failure::new(exit, safe(&format!("{why}. {}", capitalize(&rest)), self.console.style)))
     }
 
+    /// Says that there is nothing to do. A dry run has a plan all the same.
+    fn report_nothing(
+        &self,
+        why: &NotReleased,
+        deployment: &Deployment,
+        observation: &Observation,
+    ) -> Result<Exit, Failure> {
+        let text = if deployment.is_renewal() { "there is no clone to renew".to_owned() } else { why.to_string() };
+        let plan = Plan {
+            change: Change::Deploy(deployment.clone()),
+            text: self.session.command_flags.complete(&text),
+            droplets: PlannedDroplets::Existing { clones: Vec::new() },
+            count_after: observation.count(),
+            warnings: Vec::new(),
+            requests: Vec::new(),
+            limit: None,
+        };
+        let (text, preview) = (plan.text.clone(), self.preview(Plan { text, ..plan }, deployment));
+        self.report_with(
+            if self.session.dry_run { preview.document } else { json!({}) },
+            Exit::Done,
+            &text,
+            observation,
+        )
+    }
+
     fn report(&self, exit: Exit, text: &str, observation: &Observation) -> Result<Exit, Failure> {
+        self.report_with(json!({}), exit, text, observation)
+    }
+
+    fn report_with(
+        &self,
+        mut document: Value,
+        exit: Exit,
+        text: &str,
+        observation: &Observation,
+    ) -> Result<Exit, Failure> {
         let spec = self.session.spec();
         let unused = unused_snapshots(observation, spec);
         if !unused.is_empty() {
@@ -188,9 +246,10 @@ impl DeployCommand<'_> {
             self.say(&format!("This cluster no longer needs these snapshots: {names}. To delete them, run `doctl compute snapshot delete {ids}`"));
         }
         let progress = ReleaseProgress::new(observation, spec, &self.session.policy().in_force(observation));
-        let document = || json!({ "success": exit == Exit::Done, "msg": text, "release": observation.release, "progress": progress });
+        (document["success"], document["msg"]) = (json!(exit == Exit::Done), json!(text));
+        (document["release"], document["progress"]) = (json!(observation.release), json!(progress));
         let line = |text: &str| safe(text, self.console.style) + "\n";
-        self.console.show(document, || line(text) + &line(&progress.serving()))?;
+        self.console.show(|| document, || line(text) + &line(&progress.serving()))?;
         Ok(exit)
     }
 }

@@ -7,7 +7,7 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use super::{
     AdoptArgs, AttachArgs, AutoArgs, BacktestArgs, DemoArgs, DeployArgs, DoctorArgs, DownArgs, DropletArgs, Global,
     HistoryArgs, InitArgs, LimitsArgs, LogsArgs, Output, PauseArgs, RunArgs, ScaleArgs, SimulateArgs, SshArgs,
-    StatusArgs, TopArgs, UnlockArgs, UpArgs, doctor, help, hosts, info, reboot, report,
+    StatusArgs, TopArgs, UnlockArgs, UpArgs, deploy, doctor, help, hosts, info, reboot, report,
 };
 
 /// These commands change something without asking. Scripts pass `--yes` to them all the same.
@@ -24,6 +24,7 @@ pub fn command() -> clap::Command {
         .subcommands([reboot::command(), hosts::command()])
         .mut_subcommand("doctor", |it| doctor::add_flags(report::add_flag(it)))
         .mut_subcommand("info", info::add_flag)
+        .mut_subcommand("deploy", deploy::add_flag)
 }
 
 fn commands() -> clap::Command {
@@ -36,6 +37,7 @@ pub struct LaterArgs {
     pub report: Option<PathBuf>,
     pub trials: doctor::Trials,
     pub only_checks_config: bool,
+    pub renews: bool,
     pub reboot: Option<reboot::RebootArgs>,
     pub hosts: Option<hosts::HostsArgs>,
 }
@@ -46,6 +48,7 @@ pub fn parse(matches: &ArgMatches) -> Result<(Cli, LaterArgs), clap::Error> {
         report: report::path(matches).map(Into::into),
         trials: doctor::trials(matches)?,
         only_checks_config: info::is_check(matches),
+        renews: deploy::is_renewal(matches),
         reboot: reboot::args(matches).transpose()?,
         hosts: hosts::args(matches).transpose()?,
     };

@@ -145,7 +145,9 @@ fn dispatch(cli: &Cli, later: &LaterArgs, environment: &Environment, console: Co
         }
         Some(CliCommand::Attach(args)) => operate(OperationKind::ATTACH, args.name.as_deref(), args.yes),
         Some(CliCommand::PowerOn(args)) => operate(OperationKind::POWER_ON, Some(&args.name), args.yes),
-        Some(CliCommand::Deploy(args)) => change(&open()?, console, async |it| deploy::run(args, it, console).await),
+        Some(CliCommand::Deploy(args)) => {
+            change(&open()?, console, async |it| deploy::run(args, later.renews, it, console).await)
+        }
         Some(CliCommand::Scale(args)) => {
             change(&open()?, console, async |it| scale::set_count(args, it, console).await)
         }

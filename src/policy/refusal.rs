@@ -291,7 +291,7 @@ pub enum NotReleased {
     Blocked { why: Box<Refusal>, way_out: String },
     #[error("the version could not be checked, because {0}. Set `clone.check`, and leave out --strict")]
     Unchecked(crate::cluster::Unchecked),
-    #[error("{version} is in use already")]
+    #[error("{version} is in use already. To replace its clones all the same, run `dropscale deploy --renew`")]
     InUse { version: String },
 }
 

@@ -10,6 +10,7 @@ mod blockage;
 mod going_back;
 pub(crate) mod moved;
 mod progress;
+mod renewal;
 mod request;
 mod rollout;
 mod step;

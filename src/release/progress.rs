@@ -187,7 +187,14 @@ pub(crate) fn describe_end(observation: &Observation, spec: &ClusterSpec) -> Str
     let name = observation.version_name(&release.in_use);
     let clones = || observation.members.iter().filter(|member| member.role == Role::Clone);
     let (all, current) = (clones().count(), clones().filter(|clone| !observation.is_outdated(clone, spec)).count());
+    let is_renewal = observation.renewal().is_some();
     let result = match (&record.verdict, record.kind) {
+        (Some(Verdict::Fails(why)), _) if is_renewal => {
+            format!(
+                "the renewal has stopped: {why}. Check what has changed for new clones, since scaling creates them alike"
+            )
+        }
+        (_, ReleaseKind::Cancel) if is_renewal => format!("the renewal was stopped, and {name} stays in use"),
         (Some(Verdict::Fails(why @ crate::cluster::ReleaseFailure::Strict)), _) => {
             format!("{name} stays in use: {why}")
         }
@@ -215,7 +222,9 @@ impl Deployment {
         let (name, record) = (&self.snapshot, observation.release_record());
         match record.as_ref().map(|record| (record, record.version == *self.version())) {
             None => format!("{name} is not in use: the base droplet has lost the tags of the release"),
-            Some((record, true)) if record.has_failed() => describe_end(observation, spec),
+            Some((record, true)) if record.has_failed() || observation.renewal().is_some() => {
+                describe_end(observation, spec)
+            }
             Some((_, true)) => format!("{name} is in use, but does not serve everywhere. `dropscale doctor` says why"),
             Some((record, false)) => {
                 let who = if record.host.is_empty() { "another machine" } else { &record.host };

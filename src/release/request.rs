@@ -107,6 +107,7 @@ impl Deployment {
         let is_running = observation.releasing.is_some_and(|started| started <= current.number);
         let release = match (current.state, observation.release_record()?.kind) {
             (ReleaseState::Trial, _) => current.rejected(),
+            (ReleaseState::Accepted, _) if is_running && observation.renewal().is_some() => current.rejected(),
             (ReleaseState::Rejected, kind) if is_running && kind != ReleaseKind::Repair => current.rejected(),
             (_, ReleaseKind::Cancel | ReleaseKind::Undo) => return None,
             _ => {
@@ -189,6 +190,9 @@ impl Deployment {
         let is_complete = is_served && !observation.members.iter().any(is_left);
         let is_withdrawn =
             observation.release_record().is_some_and(|r| r.kind == ReleaseKind::Cancel || r.has_failed());
+        if is_withdrawn && !self.is_undo() && observation.renewal().is_some() {
+            return false;
+        }
         observation.version_in_use(spec).is_ok_and(|in_use| in_use == *self.version()) && (is_complete || is_withdrawn)
     }
 
@@ -210,7 +214,8 @@ impl Deployment {
         }
         observation.require_known_tags()?;
         let running = Rollout::running(observation, spec, policy);
-        if let Some(running) = &running {
+        let stops_renewal = |running: &Rollout<'_>| self.is_undo() && running.is_renewal() && running.is_judged();
+        if let Some(running) = running.as_ref().filter(|running| !stops_renewal(running)) {
             let can_be_replaced = matches!(running.step(), NextStep::Blocked(_) | NextStep::Do(StepAction::Finish));
             if running.target() == self.version() || (self.is_part_of(running) && (self.is_resumed || !can_be_replaced))
             {
@@ -228,7 +233,10 @@ impl Deployment {
         let after = after_start(observation, release, record);
         let rollout = Rollout::running(&after, spec, policy).ok_or(NotReleased::NotRunning)?;
         let has_work = !rollout.outdated().is_empty() || rollout.needs_lasting_clone();
-        if rollout.record.kind == ReleaseKind::Repair && !has_work && observation.lost.version.is_none() {
+        if (rollout.record.kind == ReleaseKind::Repair || self.is_renewal())
+            && !has_work
+            && observation.lost.version.is_none()
+        {
             return Ok(ReleaseStart::Unneeded);
         }
         rollout.check_feasible().map_err(|refusal| rollout.obstacle(refusal))?;
@@ -292,7 +300,13 @@ impl Deployment {
         let trial = |in_use| (ReleaseKind::Release, Release { in_use, ..self.release.clone() });
         let is_same = |undo: &Self| (undo.version(), &undo.release.other) == (self.version(), &self.release.other);
         let is_confirmed = Self::undo(observation).as_ref().is_some_and(is_same);
+        let is_renewing = observation.releasing.is_some() && observation.renewal().is_some();
         Ok(match (&observation.release, in_use == *self.version()) {
+            (_, true) if self.is_renewal() => {
+                (ReleaseKind::Release, Release { state: ReleaseState::Trial, ..self.release.clone() })
+            }
+            (_, false) if self.is_renewal() => return Err(NotReleased::Changed.into()),
+            (Some(current), true) if is_renewing && self.is_undo() => (ReleaseKind::Cancel, current.rejected()),
             (Some(current), true) if current.state != ReleaseState::Trial => (ReleaseKind::Repair, current.clone()),
             _ if self.is_undo() && !is_confirmed => return Err(NotReleased::Changed.into()),
             (Some(current), true) => (ReleaseKind::Cancel, current.rejected()),

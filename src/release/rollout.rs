@@ -72,7 +72,7 @@ impl<'a> Rollout<'a> {
     }
 
     pub fn has_target(&self, clone: &Member) -> bool {
-        !self.differs(clone, self.target())
+        !self.differs(clone, self.target()) && !self.is_dropped_by_renewal(clone)
     }
 
     pub fn is_outdated(&self, clone: &Member) -> bool {

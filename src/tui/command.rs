@@ -67,7 +67,9 @@ fn parse_with_arguments(words: &[&str], context: &Context, seen: &Observation) -
         ["detach", name] => on(name, |id| Change::Detach(id).into()),
         ["power-on", name] => on(name, |id| Change::PowerOn(id).into()),
         ["reboot", name] => on(name, |id| Intent::Reboot(id, RebootMethod::Graceful)),
-        ["deploy", name, ref flags @ ..] if flags.iter().all(|flag| ["--extra", "--retire-base"].contains(flag)) => {
+        ["deploy", name, ref flags @ ..]
+            if flags.iter().all(|flag| ["--extra", "--retire-base", "--renew"].contains(flag)) =>
+        {
             deploy(name, flags, context, seen).map(|deployment| Change::Deploy(deployment).into())
         }
         ["limits", "--end"] => Ok(Change::Limit(None).into()),
@@ -114,6 +116,7 @@ fn deploy(name: &str, flags: &[&str], context: &Context, seen: &Observation) -> 
         format!("There is no snapshot {name:?}{}", did_you_mean(name, seen.snapshots.iter().map(|it| it.name.as_str())))
     })?;
     let deployment = Deployment::of(image, None, seen, &context.cluster.spec).map_err(|it: Refusal| it.to_string())?;
+    let deployment = if flags.contains(&"--renew") { deployment.renewing() } else { deployment };
     Ok(deployment.with_options(flags.contains(&"--extra"), flags.contains(&"--retire-base").then_some(true)))
 }
 

@@ -73,6 +73,7 @@ impl Bench {
             Some(image) => Deployment::of(image, size, &seen, &self.spec).unwrap(),
             None => Deployment::undo(&seen).filter(|_| words[0] == "--undo").unwrap(),
         };
+        let deployment = if words.contains(&"--renew") { deployment.renewing() } else { deployment };
         Deployment { is_fresh: words.contains(&"--fresh"), is_strict: words.contains(&"--strict"), ..deployment }
             .with_options(words.contains(&"--extra"), words.contains(&"--retire-base").then_some(true))
     }

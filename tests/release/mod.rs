@@ -10,6 +10,7 @@ mod haproxy;
 pub mod large;
 mod late;
 mod real_requests;
+mod renewal;
 mod requests;
 mod rolling;
 mod site;

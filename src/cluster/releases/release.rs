@@ -125,13 +125,18 @@ pub(crate) fn deploying_tag(prefix: &str, number: u32, at: Timestamp) -> String 
     format!("dropscale:deploying:{prefix}:{number}:{}", at.as_second())
 }
 
+/// Like [`deploying_tag`], for a renewal. Version `4f3f7fc` would finish that without replacing a clone, and cannot read this tag.
+pub(crate) fn renewing_tag(prefix: &str, number: u32, at: Timestamp) -> String {
+    format!("dropscale:renewing:{prefix}:{number}:{}", at.as_second())
+}
+
 /// The tag of a running release that earlier versions of dropscale continue, too.
 #[must_use]
 pub fn releasing_tag(prefix: &str, number: u32, at: Timestamp) -> String {
     format!("dropscale:releasing:{prefix}:{number}:{}", at.as_second())
 }
 
-/// Parses the tag of a running release, in both forms.
+/// Parses the tag of a running release, in any of its forms.
 #[must_use]
 pub fn parse_releasing(prefix: &str, tag: &str) -> Option<(u32, Timestamp)> {
     if let TagValue::Releasing(number, at) = Tag::of(prefix, tag)?.value { Some((number, at)) } else { None }

@@ -91,8 +91,8 @@ impl Observation {
     pub(crate) fn previous_version(&self) -> Option<Version> {
         let release = self.release.as_ref()?;
         let previous = match release.state {
-            ReleaseState::Accepted => Some(release.other.clone()),
-            ReleaseState::Trial | ReleaseState::Rejected => self.release_record()?.previous,
+            ReleaseState::Accepted if release.other != release.in_use => Some(release.other.clone()),
+            ReleaseState::Accepted | ReleaseState::Trial | ReleaseState::Rejected => self.release_record()?.previous,
         };
         previous.filter(|previous| *previous != release.in_use)
     }

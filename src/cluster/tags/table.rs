@@ -291,6 +291,17 @@ const RELEASES: &[TagKind] = &[
         signs: &[Sign::Base, Sign::Lasting],
     },
     TagKind {
+        start: "dropscale:renewing:",
+        scope: TagScope::Prefix,
+        fields: "<number>:<time>",
+        read: |fields| running_from_fields(fields).map(|(number, at)| TagValue::Releasing(number, at)),
+        carrier: Carrier::Base,
+        meaning: "The same, for `deploy --renew`",
+        end: "with the release",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[Sign::Base, Sign::Lasting],
+    },
+    TagKind {
         start: "dropscale:releasing:",
         scope: TagScope::Prefix,
         fields: "<number>:<time>",

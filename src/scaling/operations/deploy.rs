@@ -2,7 +2,8 @@
 
 use crate::cloud::{ApiRequest, Cloud};
 use crate::cluster::{
-    Member, Release, ReleaseKind, ReleaseRecord, Role, Verdict, deploying_tag, format_duration, plural, short_list,
+    Member, Release, ReleaseKind, ReleaseRecord, Role, Verdict, deploying_tag, format_duration, plural, renewing_tag,
+    short_list,
 };
 use crate::policy::{NotReleased, Refusal, ScalingAction};
 use crate::release::{
@@ -40,7 +41,7 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
     };
     let rollout = Rollout::running(&after, spec, policy).ok_or(NotReleased::NotRunning)?;
     let prefix = &spec.clone_prefix;
-    let tags = [deploying_tag(prefix, rollout.record.id, after.at), "<record>".to_owned(), rollout.release.tag(prefix)];
+    let tags = [running_tag(&rollout), "<record>".to_owned(), rollout.release.tag(prefix)];
     let old = base.droplet.tags.iter().filter(|tag| Release::parse(prefix, tag).is_some());
     let requests = tags.iter().flat_map(|tag| ApiRequest::add_tag(tag, base.droplet.id));
     let requests = requests.chain(old.map(|tag| ApiRequest::delete_tag(tag))).collect();
@@ -65,6 +66,11 @@ pub const SNAPSHOT_TIME: &str = "1 to 3 minutes per GB of used disk space";
 
 const CONTINUE: &str = "Continue the running release.";
 
+fn running_tag(rollout: &Rollout<'_>) -> String {
+    let tag = if rollout.is_renewal() { renewing_tag } else { deploying_tag };
+    tag(&rollout.spec.clone_prefix, rollout.record.id, rollout.record.at)
+}
+
 fn describe_goal(rollout: &Rollout<'_>) -> String {
     let (target, count) = (rollout.target(), rollout.outdated().len());
     let version = format!("snapshot {} ({})", rollout.observation.image_name(target.image), target.size);
@@ -77,6 +83,13 @@ fn describe_goal(rollout: &Rollout<'_>) -> String {
         _ => format!("{count} clones are replaced"),
     };
     match rollout.record.kind {
+        ReleaseKind::Release if rollout.is_renewal() => format!(
+            "Renew the clones of cluster {} from {version}. One new droplet is tried first. If it works, {replaced}.",
+            rollout.spec.name
+        ),
+        ReleaseKind::Cancel if rollout.is_renewal() => {
+            "Stop the renewal: new droplets that have not replaced a clone yet are removed.".to_owned()
+        }
         ReleaseKind::Release => format!(
             "Release {version} to cluster {}. One new droplet is tried first. If it works, {replaced}.",
             rollout.spec.name
@@ -196,7 +209,7 @@ impl<C: Cloud> Run<C> {
             let host = if is_new { host_name() } else { rollout.record.host.clone() };
             let record = ReleaseRecord { host, ..rollout.record.clone() };
             // Earlier versions of dropscale must stop before they see clones of another version.
-            work.tag(&deploying_tag(&self.spec.clone_prefix, record.id, record.at), base.droplet.id).await?;
+            work.tag(&running_tag(&rollout), base.droplet.id).await?;
             let number = release_tags::write_release(work, rollout.release, &record, observation).await?;
             // In an outdated list, the release would seem to have ended.
             drop(
@@ -204,6 +217,8 @@ impl<C: Cloud> Run<C> {
                     .await,
             );
             let goal = match record.kind {
+                ReleaseKind::Release if rollout.is_renewal() => "renewing",
+                ReleaseKind::Cancel if rollout.is_renewal() => "stopping the renewal of",
                 ReleaseKind::Release => "trying",
                 ReleaseKind::Cancel | ReleaseKind::Undo => "going back to",
                 ReleaseKind::Repair => "completing",

@@ -223,6 +223,7 @@ impl<C: Cloud> Run<C> {
         release_tags::write_release(&self.start(), &release, &record, rollout.observation).await?;
         self.set_release_result(None);
         if record.has_failed() {
+            let version = if rollout.is_renewal() { format!("the renewal of {version}") } else { version };
             return Err(Stop::failed(FailureClass::Health, NotReleased::Rejected { version, why }.to_string()));
         }
         Ok(Done::sentence(accepted))

@@ -63,17 +63,20 @@ impl<'a> Comparison<'a> {
             ReleaseState::Accepted => (&release.in_use, &release.other),
             ReleaseState::Trial | ReleaseState::Rejected => (&release.other, &release.in_use),
         };
-        let state = |version: &crate::cluster::Version| {
+        let renewed_at = observation.renewal().map(|record| record.at);
+        let state = |version: &crate::cluster::Version, is_new: bool| {
             let is_clone = |member: &&Member| {
-                member.role == Role::Clone && version.is_of(&member.droplet, &context.cluster.spec) == Some(true)
+                let is_of_age = renewed_at.is_none_or(|at| (member.droplet.created_at >= at) == is_new);
+                is_of_age
+                    && member.role == Role::Clone
+                    && version.is_of(&member.droplet, &context.cluster.spec) == Some(true)
             };
             let clones = observation.members.iter().filter(is_clone).collect();
-            let is_on_base =
-                observation.base_image() == Some(version.image) && (version == old || old.image != new.image);
+            let is_on_base = observation.base_image() == Some(version.image) && (!is_new || old.image != new.image);
             let has_base = is_on_base && observation.base_member().is_some_and(Member::serves);
             VersionState { name: observation.version_name(version), clones, has_base }
         };
-        Some(Self { context, observation, release, old: state(old), new: state(new) })
+        Some(Self { context, observation, release, old: state(old, false), new: state(new, true) })
     }
 
     fn is_running(&self) -> bool {
