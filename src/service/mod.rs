@@ -81,6 +81,7 @@ pub async fn run(
             () = console.closed() => break,
             () = reloads.receive() => {
                 supervisor::notify("RELOADING=1");
+                crate::ssh::retry_logins();
                 if let Some(new) = file.read(&clusters, &notifier) {
                     if new.api_url != session.config.api_url {
                         tracing::warn!("Restart dropscale to use the new api_url");
