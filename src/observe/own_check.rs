@@ -133,7 +133,13 @@ impl<C: Cloud> Observer<C> {
                     problem.get_or_insert(Problem::CheckCannotRun { error });
                     continue;
                 }
-                Some(_) => (Health::Unhealthy, last.and_then(|last| last.failing_since).or(Some(at))),
+                Some(error) => {
+                    let since = last.and_then(|last| last.failing_since).unwrap_or_else(|| {
+                        tracing::warn!("`clone.check` fails on droplet {droplet}: {error}");
+                        at
+                    });
+                    (Health::Unhealthy, Some(since))
+                }
             };
             self.health.insert(droplet, Checked { health, at, failing_since });
         }
