@@ -19,9 +19,10 @@ use crate::observe::{PastTraffic, read_past_traffic};
 use crate::policy::{ForecastMode, Policy, Refusal};
 use crate::program::console::{Console, Ink, Style, safe};
 use crate::program::exit::{Exit, Failure};
+use crate::program::lookup::{Opened, Sought};
 use crate::program::options::Global;
 use crate::program::session::Session;
-use crate::program::subject::{Subject, with_subject};
+use crate::program::subject::Subject;
 use crate::trace::{self, Trace, TraceOptions, TraceUnit};
 
 /// The arguments of `backtest`.
@@ -73,7 +74,10 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let report = match &args.trace {
         Some(file) => replay_file(file, args, global, environment, console).await?,
-        None => with_subject(global, environment, console, async |subject| replay_cluster(args, subject).await).await?,
+        None => {
+            replay_cluster(args, Box::pin(Opened::find(Sought::Cluster, global, environment, console)).await?.subject())
+                .await?
+        }
     };
     console.show(|| report.to_json(), || text(&report, console.style))?;
     Ok(Exit::Done)

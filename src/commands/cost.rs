@@ -1,11 +1,11 @@
-//! `cost`: what the cluster costs this month.
+//! `cost`: what the cluster, a group or the account costs this month.
 
 use std::fmt::Write;
 
 use serde_json::{Value, json};
 
 use crate::cloud::{Cloud, CloudErrorKind};
-use crate::cluster::{Bill, plural};
+use crate::cluster::{Bill, Resources, plural};
 use crate::program::console::{Console, Ink, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::subject::Subject;
@@ -20,9 +20,17 @@ pub async fn run(subject: Subject<'_>, console: Console) -> Result<Exit, Failure
         console.warn(&format!("deleted droplets are missing, because the invoice cannot be read: {}", error.explain()));
     }
     let created_at = |id: &_| subject.client().load_balancer_created_at(id);
-    let bill = Bill::calculate(&observation, subject.spec(), invoice.as_deref().ok(), created_at);
-    // Nothing tells which group a deleted droplet was in.
-    let bill = if is_watched { Bill { deleted_droplets: None, is_complete: false, ..bill } } else { bill };
+    let (invoice, account) = (invoice.as_deref().ok(), account_of(subject).await);
+    let is_part = is_watched && account.is_none();
+    let bill = match &account {
+        Some(account) => Bill::of_account(&observation, &account.balancers, invoice, created_at),
+        // Nothing tells which group a deleted droplet was in.
+        None if is_part => {
+            let bill = Bill::calculate(&observation, subject.spec(), invoice, created_at);
+            Bill { deleted_droplets: None, is_complete: false, ..bill }
+        }
+        None => Bill::calculate(&observation, subject.spec(), invoice, created_at),
+    };
     let text = || {
         let at_least = if bill.is_complete { "" } else { "at least " };
         let month = bill.month.strftime("%B %Y");
@@ -30,22 +38,26 @@ pub async fn run(subject: Subject<'_>, console: Console) -> Result<Exit, Failure
             format!("{}, {month}\n", console.style.paint(Ink::Strong, &safe(&subject.spec().name, console.style)));
         let _ = writeln!(text, "  so far            {at_least}${:.2}", bill.so_far);
         let _ = writeln!(text, "  end of the month  {at_least}${:.2} if nothing changes", bill.forecast);
-        let balancer = match &observation.load_balancer {
-            Some(balancer) if balancer.is_global() => "global load balancer".to_owned(),
-            found => format!("load balancer, {}", plural(found.as_ref().map_or(1, |it| it.nodes as usize), "node")),
+        let balancer = match (&account, &observation.load_balancer) {
+            (Some(account), _) => account.balancers.first().map(|_| plural(account.balancers.len(), "load balancer")),
+            (None, None) if !subject.spec().has_load_balancer() => None,
+            (None, Some(balancer)) if balancer.is_global() => Some("global load balancer".to_owned()),
+            (None, found) => {
+                Some(format!("load balancer, {}", plural(found.as_ref().map_or(1, |it| it.nodes as usize), "node")))
+            }
         };
-        for (name, part) in [
+        let droplets = [
             (plural(observation.members.len(), "droplet"), Some(bill.droplets)),
             ("deleted droplets".to_owned(), bill.deleted_droplets),
-            (balancer, bill.load_balancer),
-        ]
-        .into_iter()
-        .take(if !subject.spec().has_load_balancer() && observation.load_balancer.is_none() { 2 } else { 3 })
-        {
+        ];
+        for (name, part) in droplets.into_iter().chain(balancer.map(|name| (name, bill.load_balancer))) {
             let amounts = part.map(|part| format!("${:.2} so far, ${:.2} in the end", part.so_far, part.forecast));
             let _ = writeln!(text, "    {name:<24} {}", amounts.as_deref().unwrap_or("unknown"));
         }
-        if lacks_scope && !is_watched {
+        if account.is_some() {
+            text += "Global load balancers, volumes, databases and other products are not included.\n";
+        }
+        if lacks_scope && !is_part {
             text += "Droplets that no longer exist are missing. To include them, add the scope billing:read to the token.\n";
         }
         text
@@ -57,4 +69,11 @@ pub async fn run(subject: Subject<'_>, console: Console) -> Result<Exit, Failure
     };
     console.show(document, text)?;
     Ok(Exit::Done)
+}
+
+async fn account_of(subject: Subject<'_>) -> Option<Resources> {
+    match subject {
+        Subject::Group(watched) if watched.is_account() => Some(watched.resources().await),
+        _ => None,
+    }
 }

@@ -12,6 +12,7 @@ use crate::config::Moment;
 use crate::policy::Schedule;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
+use crate::program::lookup::choose_droplet;
 use crate::program::subject::Subject;
 use crate::suggest::did_you_mean;
 use crate::text::escape;
@@ -48,11 +49,12 @@ impl DropletChoice {
     }
 
     /// Finds the droplets that the words name. Without any, all droplets are selected.
-    pub fn new(words: &[String], observation: &Observation) -> Result<Self, Failure> {
+    pub fn new(words: &[String], observation: &Observation, subject: Subject<'_>) -> Result<Self, Failure> {
         let is_all = words == ["all"] && observation.members.iter().all(|member| member.droplet.name != "all");
         let words = if is_all { &[] } else { words };
         let wanted = words.iter().filter(|word| *word != UNHEALTHY);
-        let ids = wanted.map(|name| Ok(find_member(observation, name.trim(), Role::Clone)?.droplet.id));
+        let ids =
+            wanted.map(|name| Ok(find_member_in(subject.place(), observation, name.trim(), Role::Clone)?.droplet.id));
         let named = Some(ids.collect::<Result<_, Failure>>()?).filter(|_| !words.is_empty());
         let unhealthy = words.iter().any(|word| word == UNHEALTHY).then(BTreeSet::new);
         let mut choice = Self { named, unhealthy, skips_guests: false };
@@ -129,23 +131,24 @@ pub fn find_start(since: Moment, now: Timestamp, schedule: &Schedule, console: C
 /// Returns the member with this name or id. If there is none, the error suggests a similar name among the droplets with
 /// this role.
 pub fn find_member<'a>(observation: &'a Observation, wanted: &str, role: Role) -> Result<&'a Member, Failure> {
-    if let Some(member) = observation.members.iter().find(|m| m.droplet.id.to_string() == wanted) {
-        return Ok(member);
-    }
-    let named: Vec<&Member> = observation.members.iter().filter(|m| m.droplet.name == wanted).collect();
-    let text = match named.as_slice() {
-        [member] => return Ok(member),
-        [] => {
-            let similar = observation.members.iter().filter(|m| m.role == role).map(|m| m.droplet.name.as_str());
-            let suggestion = did_you_mean(wanted, similar);
-            format!("{wanted:?} is not in the cluster (`dropscale status` lists its droplets){suggestion}")
-        }
-        several => {
-            let ids: Vec<String> = several.iter().map(|m| m.droplet.id.to_string()).collect();
-            format!("{} droplets are named {wanted:?}. Pass an ID instead: {}", several.len(), ids.join(", "))
-        }
-    };
-    Err(Failure::new(Exit::Usage, text))
+    find_member_in("the cluster", observation, wanted, role)
+}
+
+fn find_member_in<'a>(
+    place: &str,
+    observation: &'a Observation,
+    wanted: &str,
+    role: Role,
+) -> Result<&'a Member, Failure> {
+    let found = choose_droplet(observation.members.iter().map(|member| &member.droplet), wanted)?;
+    found.and_then(|droplet| observation.member(droplet.id)).ok_or_else(|| {
+        let similar = observation.members.iter().filter(|m| m.role == role).map(|m| m.droplet.name.as_str());
+        let suggestion = did_you_mean(wanted, similar);
+        Failure::new(
+            Exit::Usage,
+            format!("{wanted:?} is not in {place} (`dropscale status` lists its droplets){suggestion}"),
+        )
+    })
 }
 
 #[cfg(test)]

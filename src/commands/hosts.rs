@@ -8,11 +8,11 @@ use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum};
 use serde_json::{Map, Value, json};
 use tokio::time::sleep;
 
-use crate::cluster::{Member, Observation, Problem, Role, is_unknown_tag, short_list};
+use crate::cluster::{Group, Manager, Member, Observation, Problem, Role, is_unknown_tag, short_list};
 use crate::policy::Refusal;
 use crate::program::console::{Console, pretty};
 use crate::program::exit::{Exit, Failure};
-use crate::program::subject::Subject;
+use crate::program::subject::{Subject, WatchedGroup};
 use crate::ssh::{Ssh, SshError};
 use crate::text::escape;
 
@@ -97,10 +97,9 @@ async fn read(waits: bool, subject: Subject<'_>, console: Console) -> Result<Obs
 
 /// Leaves out the clones whose removal has started. A deploy would start their workers again, just before they are deleted.
 fn choose<'a>(observation: &'a Observation, subject: Subject<'_>) -> Result<Vec<&'a Member>, Failure> {
-    let Subject::Cluster(session) = subject else {
-        let all: Vec<&Member> = observation.members.iter().collect();
-        let empty = || Failure::new(Exit::Failed, format!("{} has no droplets", escape(&subject.spec().name)));
-        return if all.is_empty() { Err(empty()) } else { Ok(all) };
+    let session = match subject {
+        Subject::Cluster(session) => session,
+        Subject::Group(watched) => return choose_in_group(observation, watched),
     };
     observation.require_base(session.spec()).map_err(Refusal::from)?;
     let is_listed = |member: &&Member| member.role != Role::Guest && !member.stage().is_going();
@@ -120,6 +119,18 @@ fn choose<'a>(observation: &'a Observation, subject: Subject<'_>) -> Result<Vec<
         Exit::Refused,
         format!("the list would be incomplete while clones are being added ({names}). {advice}"),
     ))
+}
+
+fn choose_in_group<'a>(observation: &'a Observation, watched: &WatchedGroup) -> Result<Vec<&'a Member>, Failure> {
+    let problem = match &watched.group {
+        _ if watched.may_lack_droplets => "may have droplets that cannot be read",
+        _ if observation.members.is_empty() => "has no droplets",
+        Group { manager: Some(Manager::Dropscale(_)), id, .. } if id.droplet().is_none() => {
+            "is a cluster of dropscale. Only its configuration tells which droplets a deploy has to reach"
+        }
+        _ => return Ok(observation.members.iter().collect()),
+    };
+    Err(Failure::new(Exit::Failed, format!("{} {problem}", escape(&watched.group.name))))
 }
 
 fn describe<'a>(members: &[&'a Member], ssh: &Ssh) -> Result<Vec<ListedHost<'a>>, Failure> {

@@ -11,11 +11,13 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
 use crate::cloud::Cloud;
+use crate::cluster::Group;
 use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, ProgramConfig, current_value};
 use crate::program::cluster_flags::ClusterFlags;
 use crate::program::config_watch::{ConfigWatch, keep_identity};
 use crate::program::console::{Console, Style, safe};
 use crate::program::exit::{Exit, Failure};
+use crate::program::lookup::{Opened, Sought};
 use crate::program::options::{ColorChoice, Global};
 use crate::program::session::{Session, random_nonces, shut_down};
 use crate::program::subject::Unconfigured;
@@ -37,34 +39,46 @@ impl From<TuiError> for Failure {
     }
 }
 
-/// Shows the configured clusters, or else the account. It starts with the page of this name if there is one, which needs a cluster or a group.
-pub fn run(
-    first_page: Option<&'static str>,
+/// Shows the configured clusters, or else the account.
+pub fn run(global: &Global, environment: &Environment, console: Console) -> Result<Exit, Failure> {
+    let Some(account) = Unconfigured::open(global, environment, console)? else {
+        return show_clusters(&Session::open_all(global, environment, console)?, None, global, environment, console);
+    };
+    let runtime = runtime()?;
+    let find = |name: &String| runtime.block_on(account.list(console))?.find_group(name);
+    let group = global.flags.cluster.as_ref().map(find).transpose()?;
+    watch_account(runtime, &account, group, None, global, environment, console)
+}
+
+/// Starts with the live page of a cluster or a group.
+pub fn show_live(
+    wanted: Sought<'_>,
     global: &Global,
     environment: &Environment,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let can_watch = first_page.is_none() || global.flags.cluster.is_some();
-    match if can_watch { Unconfigured::open(global, environment, console)? } else { None } {
-        Some(account) => watch_account(&account, first_page, global, environment, console),
-        None if first_page.is_some() => {
-            show_clusters(&Session::open(global, environment, console)?, first_page, global, environment, console)
+    let (runtime, page) = (runtime()?, Some("live"));
+    match runtime.block_on(Box::pin(Opened::find(wanted, global, environment, console)))? {
+        Opened::Cluster(session) => {
+            drop(runtime);
+            show_clusters(&session, page, global, environment, console)
         }
-        None => show_clusters(&Session::open_all(global, environment, console)?, None, global, environment, console),
+        Opened::Group(watched) => {
+            watch_account(runtime, &watched.account, Some(watched.group), page, global, environment, console)
+        }
     }
 }
 
 fn watch_account(
+    runtime: Runtime,
     account: &Unconfigured,
+    group: Option<Group>,
     first_page: Option<&'static str>,
     global: &Global,
     environment: &Environment,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let runtime = runtime()?;
-    let found =
-        global.flags.cluster.as_ref().map(|name| runtime.block_on(account.find_group(name, console))).transpose()?;
-    let (cluster, group) = (usize::from(found.is_some()), found.map(|(group, _)| group));
+    let cluster = usize::from(group.is_some());
     let setup = Setup {
         account: Some(AccountSetup { group, ..AccountSetup::default() }),
         focus: Some(cluster),

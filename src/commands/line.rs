@@ -25,6 +25,21 @@ pub fn command() -> clap::Command {
         .mut_subcommand("doctor", |it| doctor::add_flags(report::add_flag(it)))
         .mut_subcommand("info", info::add_flag)
         .mut_subcommand("deploy", deploy::add_flag)
+        .mut_subcommand("top", add_name)
+        .mut_subcommand("logs", add_name)
+        .mut_subcommand("hosts", add_name)
+        .mut_subcommand("run", |run| {
+            let ask =
+                |yes: clap::Arg| yes.hide(false).help_heading(None).help("Outside the cluster, run without asking");
+            add_name(run).mut_arg("command", |command| command.index(2)).mut_arg("yes", ask)
+        })
+}
+
+const NAME: &str = "droplet_or_group";
+
+fn add_name(command: clap::Command) -> clap::Command {
+    let help = "Any droplet, load balancer, Autoscale Pool or tag of the account [default: the cluster]";
+    command.arg(clap::Arg::new(NAME).index(1).value_name("NAME").help_heading(None).help(help))
 }
 
 fn commands() -> clap::Command {
@@ -38,6 +53,9 @@ pub struct LaterArgs {
     pub trials: doctor::Trials,
     pub only_checks_config: bool,
     pub renews: bool,
+    /// A droplet or a group.
+    pub name: Option<String>,
+    pub runs_unasked: bool,
     pub reboot: Option<reboot::RebootArgs>,
     pub hosts: Option<hosts::HostsArgs>,
 }
@@ -48,6 +66,8 @@ pub fn parse(matches: &ArgMatches) -> Result<(Cli, LaterArgs), clap::Error> {
         report: report::path(matches).map(Into::into),
         trials: doctor::trials(matches)?,
         only_checks_config: info::is_check(matches),
+        name: matches.subcommand().and_then(|(_, it)| it.try_get_one::<String>(NAME).ok().flatten().cloned()),
+        runs_unasked: matches.subcommand_matches("run").is_some_and(|run| run.get_flag("yes")),
         renews: deploy::is_renewal(matches),
         reboot: reboot::args(matches).transpose()?,
         hosts: hosts::args(matches).transpose()?,
@@ -124,7 +144,7 @@ pub enum CliCommand {
     Run(RunArgs),
     /// Show the logs of all droplets, merged by time
     Logs(LogsArgs),
-    /// Show what the cluster costs this month
+    /// Show what the cluster or the account costs this month
     Cost,
     /// Show past operations and their reasons
     History(HistoryArgs),

@@ -61,8 +61,9 @@ pub async fn run(args: &LogsArgs, subject: Subject<'_>, is_dry_run: bool, consol
     if observation.count() > MAX_DROPLETS && args.on.is_empty() {
         observation = subject.observe_symptoms().await?;
     }
-    let mut choice = DropletChoice::new(&args.on, &observation).inspect_err(|_| console.note(REMOVED))?;
-    if args.command.is_some() {
+    let mut choice = DropletChoice::new(&args.on, &observation, subject).inspect_err(|_| console.note(REMOVED))?;
+    let is_one_droplet = matches!(subject, Subject::Group(watched) if watched.group.id.droplet().is_some());
+    if args.command.is_some() && !is_one_droplet {
         choice = choice.without_guests(&observation, console);
     }
     let query = query(args, subject, find_start(args.since, observation.at, &subject.policy().schedule, console)?);

@@ -66,10 +66,11 @@ use crate::program::cluster_flags::ClusterFlags;
 pub use crate::program::console::{Console, Style};
 use crate::program::diagnostics;
 pub use crate::program::exit::{Exit, Failure};
+use crate::program::lookup::{Opened, Sought};
 pub use crate::program::options::{ColorChoice, Global, Output, OutputFormat};
 use crate::program::session::{Session, block_on};
-use crate::program::settle::change;
-use crate::program::subject::{Subject, with_subject};
+use crate::program::settle::{change, settling};
+use crate::program::subject::Subject;
 use crate::scaling::OperationKind;
 use crate::service;
 pub use crate::service::AutoArgs;
@@ -121,22 +122,22 @@ fn dispatch(cli: &Cli, later: &LaterArgs, environment: &Environment, console: Co
     };
     let operate =
         |kind, name, yes| change(&open()?, console, async |it| scale::run(kind, name, yes, it, console).await);
+    let (name, all) = (later.name.as_deref(), Sought::ClusterOrAccount);
+    let look = Look { global, environment, console };
     if let Some(args) = &later.reboot {
         return change(&open()?, console, async |it| reboot::run(args, it, console).await);
     }
     if let Some(args) = &later.hosts {
-        return look(global, environment, console, async |it| hosts::run(args, it, console).await);
+        return look.at(Sought::named(name, &[]), async |it| hosts::run(args, it, console).await);
     }
     match &cli.command {
         Some(CliCommand::Info) if later.only_checks_config => info::check(global, environment, console),
         Some(CliCommand::Info) => block_on(info::run(&open()?, console)),
-        Some(CliCommand::Status(args)) => {
-            look(global, environment, console, async |it| status::run(args, it, console).await)
-        }
+        Some(CliCommand::Status(args)) => look.at(all, async |it| status::run(args, it, console).await),
         Some(CliCommand::Top(_)) if console.is_interactive() => {
-            interface::run(Some("live"), global, environment, console)
+            interface::show_live(Sought::named(name, &[]), global, environment, console)
         }
-        Some(CliCommand::Top(args)) => look(global, environment, console, async |it| top::run(args, it, console).await),
+        Some(CliCommand::Top(args)) => look.at(Sought::named(name, &[]), async |it| top::run(args, it, console).await),
         Some(CliCommand::Up(args)) => operate(OperationKind::UP, None, args.yes),
         Some(CliCommand::Down(args)) => operate(OperationKind::DOWN, args.name.as_deref(), args.yes),
         Some(CliCommand::Detach(args)) => operate(OperationKind::DETACH, Some(&args.name), args.yes),
@@ -172,13 +173,17 @@ fn dispatch(cli: &Cli, later: &LaterArgs, environment: &Environment, console: Co
             None => change(&open()?, console, async |it| doctor::run(args, later.trials, it, console).await),
         },
         Some(CliCommand::Ssh(args)) => {
-            look(global, environment, console, async |it| ssh::run(args, it, global.dry_run, console).await)
+            let wanted = args.name.as_deref().map_or(Sought::Cluster, Sought::Droplet);
+            look.at(wanted, async |it| ssh::run(args, it, global.dry_run, console).await)
         }
-        Some(CliCommand::Run(args)) => change(&open()?, console, async |it| run::run(args, it, console).await),
+        Some(CliCommand::Run(args)) => look.at(Sought::named(name, &args.on), async |it| {
+            let command = Box::pin(run::run(args, it, later.runs_unasked, global.dry_run, console));
+            if let Subject::Cluster(session) = it { settling(command, session, console).await } else { command.await }
+        }),
         Some(CliCommand::Logs(args)) => {
-            look(global, environment, console, async |it| logs::run(args, it, global.dry_run, console).await)
+            look.at(Sought::named(name, &args.on), async |it| logs::run(args, it, global.dry_run, console).await)
         }
-        Some(CliCommand::Cost) => look(global, environment, console, async |it| cost::run(it, console).await),
+        Some(CliCommand::Cost) => look.at(all, async |it| cost::run(it, console).await),
         Some(CliCommand::History(args)) => {
             diagnostics::start(global, console);
             block_on(history::run(args, global, environment, console))
@@ -202,19 +207,23 @@ fn dispatch(cli: &Cli, later: &LaterArgs, environment: &Environment, console: Co
             block_on(simulate::run(args, console))
         }
         Some(CliCommand::Demo(args)) => demo::run(args, global, environment, console),
-        None => interface::run(None, global, environment, console),
+        None => interface::run(global, environment, console),
     }
 }
 
-/// Runs a command that also works on a group of an account without a configuration.
-fn look(
-    global: &Global,
-    environment: &Environment,
+/// Runs the commands that also work outside a cluster.
+struct Look<'a> {
+    global: &'a Global,
+    environment: &'a Environment,
     console: Console,
-    run: impl AsyncFnOnce(Subject) -> Result<Exit, Failure>,
-) -> Result<Exit, Failure> {
-    diagnostics::start(global, console);
-    block_on(Box::pin(with_subject(global, environment, console, run)))
+}
+
+impl Look<'_> {
+    fn at(self, wanted: Sought<'_>, run: impl AsyncFnOnce(Subject) -> Result<Exit, Failure>) -> Result<Exit, Failure> {
+        let Self { global, environment, console } = self;
+        diagnostics::start(global, console);
+        block_on(Box::pin(async { run(Opened::find(wanted, global, environment, console).await?.subject()).await }))
+    }
 }
 
 #[cfg(test)]

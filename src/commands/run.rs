@@ -14,6 +14,7 @@ use tokio::time::sleep;
 
 use super::find::DropletChoice;
 use super::rolling::RollingCommand;
+use super::scale::confirm;
 use super::stdin::{check_unused_input, read_input};
 use crate::cluster::{Droplet, plural, short_list};
 use crate::policy::Refusal;
@@ -58,13 +59,27 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The largest group is only counted if it has more droplets than this.
 const MAX_NAMES: usize = 3;
 
-/// Runs the command.
-pub async fn run(args: &RunArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
-    if session.config.read_only && !session.dry_run {
+/// Runs the command. Outside the cluster, it asks first unless `yes` is set.
+pub async fn run(
+    args: &RunArgs,
+    subject: Subject<'_>,
+    yes: bool,
+    is_dry_run: bool,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let session = match subject {
+        Subject::Cluster(session) => Some(session),
+        Subject::Group(_) if args.rolling => {
+            return Err(Failure::new(Exit::Usage, "--rolling only works on a cluster. There, --on chooses droplets"));
+        }
+        Subject::Group(_) => None,
+    };
+    if subject.config().read_only && !is_dry_run {
         return Err(Refusal::ReadOnly.into());
     }
-    let observation = DropletChoice::read_cluster(&args.on, Subject::Cluster(session)).await?;
-    let choice = DropletChoice::new(&args.on, &observation)?.without_guests(&observation, console);
+    let observation = DropletChoice::read_cluster(&args.on, subject).await?;
+    let choice = DropletChoice::new(&args.on, &observation, subject)?;
+    let choice = if session.is_some() { choice.without_guests(&observation, console) } else { choice };
     let droplets: Vec<&Droplet> =
         observation.members.iter().filter(|m| choice.contains(m)).map(|m| &m.droplet).collect();
     let command = match &args.command[..] {
@@ -73,37 +88,54 @@ pub async fn run(args: &RunArgs, session: &Session, console: Console) -> Result<
     };
     let input = if args.stdin { read_input()? } else { check_unused_input(console).map(|()| Vec::new())? };
     let remote = RemoteCommand { line: command.clone(), input: input.into(), limit: args.timeout };
-    let rolling = args.rolling.then(|| RollingCommand::new(&droplets, args.batch.get(), &remote, session, console));
+    let rolling = session
+        .filter(|_| args.rolling)
+        .map(|session| RollingCommand::new(&droplets, args.batch.get(), &remote, session, console));
     if let Some(rolling) = &rolling {
         rolling.check().await?;
     }
-    if session.dry_run {
+    if is_dry_run {
         let planned: Vec<Value> =
             droplets.iter().map(|droplet| json!({ "id": droplet.id, "name": droplet.name })).collect();
         let text = || format!("Would run `{}` on {}\n", escape(&command), names(&droplets));
         console.show(|| json!({ "success": true, "dryRun": true, "command": command, "droplets": planned }), text)?;
         return Ok(Exit::Done);
     }
+    if session.is_none() && !droplets.is_empty() {
+        confirm(yes, &format!("Run `{}` on {}?", escape(&command), names(&droplets)), console)?;
+    }
+    let ssh = &subject.config().ssh;
     let (results, failure) = match rolling {
-        Some(rolling) => roll(&rolling, &droplets, args.timeout, session, console).await?,
-        None => (run_on_all(&session.config.ssh, &droplets, &remote, console).await?, None),
+        Some(rolling) => roll(&rolling, &droplets, args.timeout, ssh, console).await?,
+        None => (run_on_all(ssh, &droplets, &remote, console).await?, None),
     };
+    report(&droplets, &results, failure, session, console)
+}
+
+/// Prints the results. `failure` says why a rolling command has stopped early.
+fn report(
+    droplets: &[&Droplet],
+    results: &[(&Droplet, RemoteResult)],
+    failure: Option<String>,
+    session: Option<&Session>,
+    console: Console,
+) -> Result<Exit, Failure> {
     let success = failure.is_none() && results.iter().all(|(_, result)| result.exit == Ok(0));
     let skipped: Vec<&Droplet> =
         droplets.iter().copied().filter(|d| results.iter().all(|(other, _)| other.id != d.id)).collect();
     let mut document = json!({ "success": success, "droplets": results.iter().map(to_json).collect::<Vec<_>>() });
-    let mut text = describe(&results, console.style);
+    let mut text = describe(results, console.style);
     if !skipped.is_empty() {
         document["not_run"] = skipped.iter().map(|droplet| json!(escape(&droplet.name))).collect();
         let _ = writeln!(text, "{}: not run", names(&skipped));
     }
-    if let Some(why) = failure {
+    if let Some((why, session)) = failure.zip(session) {
         let why = session.command_flags.complete(&escape(&why));
         let _ = writeln!(text, "stopped: {why}");
         document["error"] = why.into();
     }
     console.show(|| document, || text)?;
-    if results.iter().any(|(_, result)| result.exit.is_ok()) {
+    if let Some(session) = session.filter(|_| results.iter().any(|(_, result)| result.exit.is_ok())) {
         let text = "New clones will not have any changes. To keep them, release a snapshot with `dropscale deploy`";
         console.note(&session.command_flags.complete(text));
     }
@@ -115,11 +147,11 @@ async fn roll<'a>(
     rolling: &RollingCommand<'_>,
     droplets: &[&'a Droplet],
     limit: Duration,
-    session: &Session,
+    ssh: &Ssh,
     console: Console,
 ) -> Result<(Vec<(&'a Droplet, RemoteResult)>, Option<String>), Failure> {
     let login = RemoteCommand { line: "true".to_owned(), input: Arc::default(), limit };
-    let mut unreachable = run_on_all(&session.config.ssh, droplets, &login, console).await?;
+    let mut unreachable = run_on_all(ssh, droplets, &login, console).await?;
     unreachable.retain(|(_, result)| result.exit != Ok(0));
     if !unreachable.is_empty() {
         let list = describe(&unreachable, console.style);

@@ -4,8 +4,7 @@ use std::os::unix::process::CommandExt;
 
 use clap::Args;
 
-use super::find::find_member;
-use crate::cluster::{Droplet, Outliers, Role};
+use crate::cluster::{Droplet, Outliers};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::subject::Subject;
@@ -15,15 +14,16 @@ use crate::text::escape;
 /// The arguments of `ssh`.
 #[derive(Debug, Clone, Args)]
 pub struct SshArgs {
-    /// Name or ID of the droplet [default: the sickest one]
+    /// Name or ID of any droplet of the account [default: the sickest of the cluster]
     #[arg(value_name = "NAME|ID")]
     pub name: Option<String>,
 }
 
-/// Replaces this process with `ssh`.
+/// Replaces this process with `ssh`. If the arguments name a droplet, the subject is that droplet.
 pub async fn run(args: &SshArgs, subject: Subject<'_>, is_dry_run: bool, console: Console) -> Result<Exit, Failure> {
-    let droplet = match &args.name {
-        Some(name) => find_member(&subject.read(false).await?, name, Role::Clone)?.droplet.clone(),
+    let named = if args.name.is_some() { subject.read(false).await?.members.pop() } else { None };
+    let droplet = match named {
+        Some(member) => member.droplet,
         None => choose_sickest(subject, console).await?,
     };
     let failure = |error: SshError| Failure::new(Exit::Failed, format!("{}: {error}", escape(&droplet.name)));

@@ -24,6 +24,13 @@ pub struct Gap {
 impl Gap {
     pub(crate) const METRICS: &str = "Metrics";
 
+    const GPU_DROPLETS: &str = "GPU droplets";
+    const SOME_DROPLETS: &str = "Some droplets";
+
+    pub(crate) fn hides_droplets(&self) -> bool {
+        [Self::GPU_DROPLETS, Self::SOME_DROPLETS].contains(&self.part)
+    }
+
     pub(crate) fn is_forbidden(&self) -> bool {
         self.error.as_ref().is_some_and(|error| matches!(error.kind, CloudErrorKind::MissingScope { .. }))
     }
@@ -49,7 +56,7 @@ pub async fn read_account(cloud: &impl Cloud, previous: &Resources) -> Result<(R
     let DropletListing { droplets, gpu_error, hidden_tags, invalid } = listing?;
     let known_gpus = previous.droplets.values().filter(|it| gpu_error.is_some() && it.size.slug.starts_with("gpu"));
     let droplets = known_gpus.cloned().chain(droplets).map(|droplet| (droplet.id, droplet)).collect();
-    let gaps = [("GPU droplets", gpu_error), ("Some droplets", invalid), ("Tags", hidden_tags)]
+    let gaps = [(Gap::GPU_DROPLETS, gpu_error), (Gap::SOME_DROPLETS, invalid), ("Tags", hidden_tags)]
         .into_iter()
         .filter_map(|(part, error)| Some(Gap { part, error: Some(error?) }))
         .chain([balancers.as_ref().err(), pools.as_ref().err()].into_iter().flatten().cloned())

@@ -9,6 +9,7 @@ pub mod diagnostics;
 pub mod exit;
 mod journald;
 pub mod json;
+pub mod lookup;
 pub mod options;
 mod printer;
 mod request_cache;

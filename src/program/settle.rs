@@ -16,11 +16,14 @@ pub fn change(
     console: Console,
     command: impl AsyncFnOnce(&Session) -> Result<Exit, Failure>,
 ) -> Result<Exit, Failure> {
-    block_on(async {
-        let result = noting_delay(Box::pin(command(session)), &session.cloud, LATE, console).await;
-        settle(&session.cloud, session.spec(), console).await;
-        result
-    })
+    block_on(settling(Box::pin(command(session)), session, console))
+}
+
+/// Like [`change`], within a runtime.
+pub async fn settling<T>(command: impl Future<Output = T>, session: &Session, console: Console) -> T {
+    let result = noting_delay(command, &session.cloud, LATE, console).await;
+    settle(&session.cloud, session.spec(), console).await;
+    result
 }
 
 const LATE: &str = "Waiting for DigitalOcean to show a change";

@@ -1,5 +1,5 @@
-//! What the commands that only look can look at: a configured cluster, or without a configuration a group of the account. A group
-//! has no [`Session`], which every operation needs.
+//! What the commands that change nothing in the cloud work on: a configured cluster, or a group of the account. A group has no
+//! [`Session`], which every operation needs.
 
 use std::sync::Arc;
 
@@ -7,15 +7,15 @@ use tokio::sync::Mutex;
 
 use super::console::{Console, safe};
 use super::exit::{Exit, Failure};
+use super::lookup::AccountListing;
 use super::session::{Session, connect};
 use crate::cloud::digitalocean::Client;
 use crate::cloud::{Cloud, CloudError};
-use crate::cluster::{ClusterSpec, Group, Metric, Observation, Resources, Timing, short_list};
+use crate::cluster::{ClusterSpec, Group, GroupId, LogSource, Metric, Observation, Resources, Timing};
 use crate::config::{self, Config, Environment, Flags, TokenError};
 use crate::observe::{Allowance, Gap, Interest, WatchedMetrics, listing_requests, read_account};
 use crate::policy::Policy;
 use crate::program::options::Global;
-use crate::suggest::did_you_mean;
 
 /// What watching needs. Pools are part of `droplet:read`.
 const READ_SCOPES: &str = "droplet:read, load_balancer:read and monitoring:read";
@@ -23,7 +23,6 @@ const READ_SCOPES: &str = "droplet:read, load_balancer:read and monitoring:read"
 /// An account for which no cluster is configured.
 pub struct Unconfigured {
     pub config: Config,
-    /// It sends nothing but GET.
     pub client: Arc<Client>,
 }
 
@@ -35,9 +34,11 @@ impl Unconfigured {
             TokenError::Missing { .. } => Failure::new(
                 Exit::Usage,
                 format!(
-                    "no configuration and no API token found. To look around without an account, run `dropscale demo`. To see your \
-                     droplets, create a token with the scopes {READ_SCOPES} in the DigitalOcean control panel under API. Then set \
-                     DIGITALOCEAN_ACCESS_TOKEN, or run `doctl auth init`. `dropscale init` sets up autoscaling"
+                    "no configuration found, and no API token.\n\
+                     To try it without an account:  dropscale demo\n\
+                     To see your droplets:          set DIGITALOCEAN_ACCESS_TOKEN, or run `doctl auth init`\n\
+                     To set up autoscaling:         dropscale init\n\
+                     A token for looking needs {READ_SCOPES}"
                 ),
             ),
             error => error.into(),
@@ -56,31 +57,28 @@ impl Unconfigured {
         Ok(Self { config, client })
     }
 
-    /// Finds a group by its name.
-    pub async fn find_group(&self, name: &str, console: Console) -> Result<(Group, Resources), Failure> {
+    /// Returns the account of a session, without its clusters.
+    pub fn beside(session: &Session) -> Self {
+        let config = Config { clusters: Vec::new(), chosen: None, ..session.config.clone() };
+        Self { config, client: Arc::clone(&session.client) }
+    }
+
+    /// Lists the account, and warns of what cannot be read.
+    pub async fn list(&self, console: Console) -> Result<AccountListing, Failure> {
         let (resources, gaps) = read_account(&*self.client, &Resources::default()).await?;
         for gap in &gaps {
             console.warn(&safe(&gap.to_string(), console.style));
         }
-        let group = resources.find_group(name).ok_or_else(|| {
-            let groups = resources.groups();
-            let hint = match did_you_mean(name, groups.iter().map(|group| group.name.as_str())) {
-                hint if hint.is_empty() && !groups.is_empty() => {
-                    format!(". It has {}", short_list(&groups, |it| it.name.clone()))
-                }
-                hint => hint,
-            };
-            let account = if gaps.is_empty() { "the account" } else { "the readable part of the account" };
-            Failure::new(Exit::Usage, format!("{account} has no load balancer, Autoscale Pool or tag {name:?}{hint}"))
-        })?;
-        Ok((group, resources))
+        Ok(AccountListing { resources, gaps })
     }
 }
 
-/// A group of an account without a configuration.
+/// A group of the account. It can be one droplet, or all.
 pub struct WatchedGroup {
-    account: Unconfigured,
+    pub account: Unconfigured,
     pub group: Group,
+    /// Whether droplets that could not be read may belong to it.
+    pub may_lack_droplets: bool,
     spec: ClusterSpec,
     policy: Policy,
     console: Console,
@@ -97,13 +95,40 @@ struct KnownAccount {
 }
 
 impl WatchedGroup {
-    pub async fn open(account: Unconfigured, name: &str, console: Console) -> Result<Self, Failure> {
-        let ((group, resources), timing) = (account.find_group(name, console).await?, Timing::default());
+    pub fn new(account: Unconfigured, group: Group, listing: AccountListing, console: Console) -> Self {
+        let (AccountListing { resources, gaps }, timing) = (listing, Timing::default());
+        let may_lack_droplets = group.id.droplet().is_none() && gaps.iter().any(Gap::hides_droplets);
         let (spec, policy) = (ClusterSpec::watched(&group.name, timing.clone()), Policy::watched(&group, &timing));
         let metrics = WatchedMetrics::new(timing);
         let known =
             KnownAccount { resources, is_fresh: true, metrics, allowance: Allowance::default(), reported: None };
-        Ok(Self { account, group, spec, policy, console, known: Mutex::new(known) })
+        Self { account, group, may_lack_droplets, spec, policy, console, known: Mutex::new(known) }
+    }
+
+    pub fn with_logs(mut self, logs: &LogSource) -> Self {
+        self.spec.logs = logs.clone();
+        self
+    }
+
+    pub fn is_account(&self) -> bool {
+        self.group.id == GroupId::Account
+    }
+
+    /// Returns the account as it was last read.
+    pub async fn resources(&self) -> Resources {
+        self.known.lock().await.resources.clone()
+    }
+
+    /// Returns each group of the account as it was last read, with the droplets that are listed under it.
+    pub async fn parts(&self) -> Vec<(Group, Observation)> {
+        let KnownAccount { resources, metrics, .. } = &*self.known.lock().await;
+        let health = metrics.health(resources);
+        let observe = |group: Group| {
+            let observation =
+                metrics.observation(&Group { members: group.listed.clone(), ..group.clone() }, resources, &health);
+            (group, observation)
+        };
+        resources.groups().into_iter().map(observe).collect()
     }
 
     /// Reads the group with these metrics, as far as the allowance goes. `None` also leaves out the health checks.
@@ -117,7 +142,12 @@ impl WatchedGroup {
         let observe = |metrics: &WatchedMetrics| metrics.observation(&group, resources, &metrics.health(resources));
         if let Some(metrics) = metrics {
             let mut interest = Interest::default();
-            interest.add_balancer(&group, metrics);
+            let shares_droplets = |other: &Group| other.members.iter().any(|id| group.members.contains(id));
+            let around =
+                if self.is_account() || group.id.droplet().is_some() { resources.groups() } else { Vec::new() };
+            for group in around.iter().filter(|other| shares_droplets(other)).chain([&group]) {
+                interest.add_balancer(group, metrics);
+            }
             interest.add_droplets(resources, &group.members, metrics);
             let batch = known.metrics.due(
                 &interest,
@@ -150,21 +180,6 @@ pub enum Subject<'a> {
     Group(&'a WatchedGroup),
 }
 
-/// Runs a command on the selected cluster, or on the group that `--cluster` names.
-pub async fn with_subject<T>(
-    global: &Global,
-    environment: &Environment,
-    console: Console,
-    run: impl AsyncFnOnce(Subject) -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    if let Some(name) = &global.flags.cluster
-        && let Some(account) = Unconfigured::open(global, environment, console)?
-    {
-        return run(Subject::Group(&WatchedGroup::open(account, name, console).await?)).await;
-    }
-    run(Subject::Cluster(&Session::open(global, environment, console)?)).await
-}
-
 impl<'a> Subject<'a> {
     /// The settings. They may contain no cluster.
     pub fn config(self) -> &'a Config {
@@ -192,6 +207,15 @@ impl<'a> Subject<'a> {
         match self {
             Self::Cluster(session) => session.policy(),
             Self::Group(watched) => &watched.policy,
+        }
+    }
+
+    /// Names it in a sentence.
+    pub fn place(self) -> &'static str {
+        match self {
+            Self::Cluster(_) => "the cluster",
+            Self::Group(watched) if watched.is_account() => "the account",
+            Self::Group(_) => "the group",
         }
     }
 

@@ -29,6 +29,7 @@ impl Stranger {
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
         command.env_clear().env("HOME", self.home.path()).env("DIGITALOCEAN_API_URL", &self.api.url).args(arguments);
+        command.env("PATH", crate::commands::offline_path());
         command
     }
 
@@ -78,6 +79,40 @@ fn without_a_token_the_message_offers_the_demo_and_names_the_scopes() {
         output.status.code() == Some(2) && SCOPES.iter().chain(&["dropscale demo"]).all(|it| message.contains(it)),
         "{message}"
     );
+    assert!(message.lines().count() <= 5 && message.lines().all(|line| line.len() < 90), "{message}");
+}
+
+#[test]
+fn status_and_cost_cover_the_account() {
+    let stranger = Stranger::new(&SCOPES);
+    let (status, count) = (stranger.document("status"), stranger.api.droplets().len());
+    let groups = status["groups"].as_array().unwrap();
+    assert_eq!(groups.iter().map(|group| group["droplets"].as_array().unwrap().len()).sum::<usize>(), count);
+    assert_eq!((&status["dropletCount"], &groups[0]["droplets"][0]["health"]), (&json!(count), &json!("healthy")));
+    let (_, text) = stranger.run("status -o text");
+    assert!(
+        text.contains("worker-2 is 94% full") && text.contains(&format!("The account has {count} droplets")),
+        "{text}"
+    );
+    let forecast = |arguments: &str| stranger.document(arguments)["forecast"].as_f64().unwrap();
+    let of_groups =
+        groups.iter().map(|group| forecast(&format!("cost --cluster {}", group["group"].as_str().unwrap())));
+    assert!((forecast("cost") - of_groups.sum::<f64>()).abs() < 0.1);
+    assert!(stranger.api.is_unchanged());
+}
+
+#[test]
+fn a_droplet_or_a_group_is_named_by_an_argument() {
+    let stranger = Stranger::new(&SCOPES);
+    let count = |arguments: &str, key: &str| stranger.document(arguments)[key].as_array().unwrap().len();
+    assert_eq!([count("hosts db --format json", "hosts"), count("hosts shop-lb --format json", "hosts")], [1, 6]);
+    assert_eq!(count("run --dry-run --on db,bastion -- true", "droplets"), 2);
+    assert_eq!(count("status --cluster db", "droplets"), 1);
+    assert!(stranger.run("ssh db --dry-run -o text").1.starts_with("ssh "));
+    assert!(stranger.run("ssh db --dry-run -o text --cluster shop-lb").1.starts_with("ssh "));
+    for arguments in ["run db -- true", "run --cluster shop-lb -- true", "run db --yes --read-only -- true"] {
+        assert_eq!(stranger.run(arguments).0, 3, "{arguments}");
+    }
 }
 
 #[test]
@@ -117,7 +152,14 @@ fn a_group_has_a_status_a_cost_and_a_backtest() {
         ("backtest --cluster worker", "has no load balancer"),
         ("status --cluster shoplb", "did you mean"),
         ("up --yes --cluster shop-lb", "no configuration found"),
-        ("run --cluster shop-lb -- true", "no configuration found"),
+        ("run --yes -- true", "Name a droplet or a group"),
+        ("run --yes --on all -- true", "Name a droplet or a group"),
+        ("run --yes --rolling shop-lb -- true", "only works on a cluster"),
+        ("run --yes --on nobody -- true", "is not in the account"),
+        ("top", "Name a droplet or a group"),
+        ("hosts", "Name a droplet or a group"),
+        ("ssh worker", "has no droplet \"worker\""),
+        ("status --config missing.toml", "cannot read missing.toml"),
     ] {
         let (code, text) = stranger.run(arguments);
         assert!(code == 2 && text.contains(message), "{arguments}: {text}");
@@ -145,4 +187,43 @@ fn a_group_has_shells_logs_and_live_values() {
     assert_eq!(run(&["top", "-o", "json"]).matches("\"error\": null").count(), 2);
     assert!(run(&["ssh", "--dry-run"]).starts_with("ssh "));
     assert!(fleet.api.is_unchanged());
+}
+
+/// A cluster, and beside it `db`, two droplets named `twin`, and another `web001`.
+fn fleet_with_neighbours() -> Fleet {
+    let mut scenario = crate::simulated_api::scenario(1, 0.25);
+    let neighbour = Scenario::named("account").unwrap().droplets.into_iter().find(|it| it.name == "db").unwrap();
+    for name in ["db", "twin", "twin", "web001"] {
+        scenario.droplets.push(neighbour.clone());
+        name.clone_into(&mut scenario.droplets.last_mut().unwrap().name);
+    }
+    Fleet::of(&scenario)
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn with_a_configuration_names_reach_the_account_and_on_stays_in_the_cluster() {
+    let fleet = fleet_with_neighbours();
+    fleet.write("db/app.log", "hello\n");
+    assert!(fleet.run(&["logs", "db", "--file", "~/app.log"]).1.contains("db app.log: hello"));
+    assert_eq!(fleet.run(&["top", "db", "-o", "json"]).1.matches("\"error\": null").count(), 1);
+    assert_eq!(fleet.run(&["run", "db", "--yes", "--", "echo $DROPLET"]), (0, "db: db\n".to_owned(), String::new()));
+    let address = |arguments: &[&str]| fleet.run(arguments).1.lines().last().unwrap().to_owned();
+    assert_eq!(address(&["hosts", "web001"]), address(&["hosts"]));
+    for (arguments, code, message) in [
+        (&["run", "db", "--", "true"][..], 3, "Pass --yes"),
+        (&["run", "--on", "db", "--yes", "--", "true"], 2, "is not in the cluster"),
+        (&["ssh", "twin"], 2, "2 droplets are named \"twin\". Pass an ID"),
+        (&["run", "web", "--yes", "--", "true"], 2, "Select it with --cluster"),
+    ] {
+        let (exit, _, error) = fleet.run(arguments);
+        assert!(exit == code && error.contains(message), "{arguments:?}: {error}");
+    }
+    let mut pty = fleet.in_terminal(&["run", "db", "--", "touch", "ran"]);
+    pty.expect("Run `touch ran` on db? [y/N]");
+    pty.keys("n\r");
+    assert_eq!(pty.wait_for_end(), 3);
+    let mut pty = fleet.in_terminal(&["top", "db"]);
+    pty.expect("account / db");
+    assert!(!pty.text().contains("twin"), "{}", pty.text());
 }

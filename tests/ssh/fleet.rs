@@ -66,7 +66,7 @@ impl Fleet {
         fleet.create_key("key");
         fleet.create_key("host_key");
         let mut hosts = String::new();
-        for name in fleet.api.droplets() {
+        for name in fleet.api.droplets().into_iter().collect::<std::collections::BTreeSet<_>>() {
             let port = fleet.serve(&name);
             writeln!(hosts, "Host {}\nPort {port}", fleet.addresses(&name)).unwrap();
         }

@@ -115,6 +115,29 @@ impl Bill {
         invoice: Option<&[InvoiceItem]>,
         created_at: impl Fn(&LoadBalancerId) -> Option<Timestamp>,
     ) -> Self {
+        let is_clone = |name: &str| clone_number(&spec.clone_prefix, name).is_some();
+        let was_member = |item: &InvoiceItem| is_clone(item.description.split(' ').next().unwrap_or_default());
+        Self::of_resources(observation, observation.load_balancer.as_slice(), invoice, was_member, created_at)
+    }
+
+    /// Returns the bill for all droplets and load balancers of an account. Other products are missing, so it is never complete.
+    pub(crate) fn of_account(
+        observation: &Observation,
+        balancers: &[LoadBalancer],
+        invoice: Option<&[InvoiceItem]>,
+        created_at: impl Fn(&LoadBalancerId) -> Option<Timestamp>,
+    ) -> Self {
+        let bill = Self::of_resources(observation, balancers, invoice, |item| item.droplet.is_some(), created_at);
+        Self { is_complete: false, ..bill }
+    }
+
+    fn of_resources(
+        observation: &Observation,
+        balancers: &[LoadBalancer],
+        invoice: Option<&[InvoiceItem]>,
+        was_member: impl Fn(&InvoiceItem) -> bool,
+        created_at: impl Fn(&LoadBalancerId) -> Option<Timestamp>,
+    ) -> Self {
         let now = observation.at;
         let first = now.to_zoned_datetime(TimeZone::UTC).date().first_of_month();
         let midnight = |date: Date| date.to_zoned_datetime(TimeZone::UTC).map_or(now, |time| time.timestamp());
@@ -124,13 +147,14 @@ impl Bill {
             month.charge(|item| item.droplet == Some(droplet.id), Some(droplet.created_at), droplet.size.price?)
         };
         let existing: Vec<Option<BillPart>> = observation.members.iter().map(charge).collect();
-        let deleted = month.deleted(observation, spec);
-        let load_balancer = observation.load_balancer.as_ref().map(|balancer| {
+        let deleted = month.deleted(observation, was_member);
+        let charge = |balancer: &LoadBalancer| {
             month.charge(|item| item.uuid.as_ref() == Some(&balancer.id.0), created_at(&balancer.id), balancer.price()?)
-        });
-        let is_complete =
-            invoice.is_some() && existing.iter().chain(&deleted).chain(&load_balancer).all(Option::is_some);
-        let load_balancer = load_balancer.flatten();
+        };
+        let balancers: Vec<Option<BillPart>> = balancers.iter().map(charge).collect();
+        let is_complete = invoice.is_some() && existing.iter().chain(&deleted).chain(&balancers).all(Option::is_some);
+        let load_balancer =
+            balancers.iter().any(Option::is_some).then(|| BillPart::sum(balancers.into_iter().flatten()));
         let droplets = BillPart::sum(existing.into_iter().flatten());
         let deleted_droplets = invoice.map(|_| BillPart::sum(deleted.into_iter().flatten()));
         let BillPart { so_far, forecast } =
@@ -140,12 +164,10 @@ impl Bill {
 }
 
 impl Month<'_> {
-    /// Returns the cost of deleted clones. Only their names are left, and an item without any ID may be one.
-    fn deleted(&self, observation: &Observation, spec: &ClusterSpec) -> Vec<Option<BillPart>> {
+    /// Returns the cost of deleted members. Only their names are left, and an item without any ID may be one.
+    fn deleted(&self, observation: &Observation, was_member: impl Fn(&InvoiceItem) -> bool) -> Vec<Option<BillPart>> {
         let is_deleted = |item: &&InvoiceItem| {
-            let name = item.description.split(' ').next().unwrap_or_default();
-            clone_number(&spec.clone_prefix, name).is_some()
-                && item.droplet.map_or(item.uuid.is_none(), |id| observation.member(id).is_none())
+            was_member(item) && item.droplet.map_or(item.uuid.is_none(), |id| observation.member(id).is_none())
         };
         self.invoice
             .iter()
