@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use crate::cloud::Cloud;
 use crate::cluster::{DropletId, Health, Member, Observation, Problem, Role, short_list};
-use crate::config::Moment;
+use crate::config::When;
 use crate::policy::Schedule;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
@@ -120,12 +120,20 @@ pub fn refreshes<'a>(
 }
 
 /// Returns the time that `--since` means. Unless it is a duration, says how it was understood.
-pub fn find_start(since: Moment, now: Timestamp, schedule: &Schedule, console: Console) -> Result<Timestamp, Failure> {
+pub fn find_start(since: &When, now: Timestamp, schedule: &Schedule, console: Console) -> Result<Timestamp, Failure> {
     let start = since.resolve_past(now, &schedule.time_zone).map_err(|why| Failure::new(Exit::Usage, why))?;
-    if !matches!(since, Moment::After(_)) {
+    note_meaning(since, console);
+    if since.duration().is_none() {
         console.note(&format!("Since {}", schedule.format(start)));
     }
     Ok(start)
+}
+
+/// Says how a time with two meanings was read.
+pub fn note_meaning(time: &When, console: Console) {
+    if let Some(note) = &time.note {
+        console.note(note);
+    }
 }
 
 /// Returns the member with this name or id. If there is none, the error suggests a similar name among the droplets with

@@ -20,7 +20,7 @@ use super::text::TextTable;
 use crate::cloud::digitalocean::{Client, ClientOptions};
 use crate::cloud::{Cloud, CloudError, CloudErrorKind, DropletAction};
 use crate::cluster::{DropletId, ReleaseRecord, ScalingRecord, format_duration, plural};
-use crate::config::{self, Config, Environment, Moment};
+use crate::config::{self, Config, Environment, Moment, When};
 use crate::journal::{self, Record, RecordKind, Tail};
 use crate::observe::{MetricSelection, Observer};
 use crate::program::console::Console;
@@ -80,6 +80,7 @@ enum HistoryEntry {
 /// Runs the command.
 pub async fn run(
     args: &HistoryArgs,
+    since: Option<When>,
     global: &Global,
     environment: &Environment,
     console: Console,
@@ -109,7 +110,7 @@ pub async fn run(
         records.retain(|record| record.account.as_ref().is_none_or(|other| other == account));
     }
     let mut entries = merge(records, cloud);
-    if let Some(since) = args.since {
+    if let Some(since) = &since {
         let schedule = config.as_ref().map(|config| config.cluster().policy.schedule.clone()).unwrap_or_default();
         let start = find_start(since, Timestamp::now(), &schedule, console)?;
         entries.retain(|entry| entry.at() >= start);

@@ -5,13 +5,14 @@ use std::fmt::Write;
 use clap::Args;
 use serde_json::json;
 
+use super::find::note_meaning;
 use super::operator::Operator;
 use super::pause::report;
 use super::scale::{CONFIRMED, Preview, exit_code, result};
 use super::text::next_limits;
 use crate::cloud::Cloud;
 use crate::cluster::{Observation, TemporaryLimits};
-use crate::config::Moment;
+use crate::config::{Moment, When};
 use crate::policy::Limits;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
@@ -28,7 +29,7 @@ pub struct LimitsArgs {
     /// The maximum number of droplets [default: as before]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1000), requires = "until")]
     pub max: Option<u16>,
-    /// When they end: a date such as "2026-11-28 06:00", or a duration such as 12h
+    /// When they end: a time such as "tomorrow 6am", or a duration such as 12h
     #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
     pub until: Option<Moment>,
     /// End them now
@@ -37,14 +38,15 @@ pub struct LimitsArgs {
 }
 
 /// Runs the command.
-pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+pub async fn run(args: &LimitsArgs, until: Option<When>, session: &Session, console: Console) -> Result<Exit, Failure> {
     let observation = session.observer().read().await?;
-    let limits = match args.until {
+    let limits = match until {
         _ if args.end && observation.limits.is_empty() && observation.lost.limits.is_empty() => {
             return report("There are no temporary limits", console);
         }
         _ if args.end => None,
         Some(until) => {
+            note_meaning(&until, console);
             let policy = session.policy().in_force(&observation);
             let at = session.client.clock().now();
             let until =

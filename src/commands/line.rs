@@ -1,14 +1,16 @@
 //! The command line: the list of commands. The arguments of each one are beside its code.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use super::{
     AdoptArgs, AttachArgs, AutoArgs, BacktestArgs, DemoArgs, DeployArgs, DoctorArgs, DownArgs, DropletArgs, Global,
     HistoryArgs, InitArgs, LimitsArgs, LogsArgs, Output, PauseArgs, RunArgs, ScaleArgs, SimulateArgs, SshArgs,
-    StatusArgs, TopArgs, UnlockArgs, UpArgs, deploy, doctor, help, hosts, info, reboot, report,
+    StatusArgs, TopArgs, UnlockArgs, UpArgs, deploy, doctor, help, hosts, info, pause, reboot, report,
 };
+use crate::config::{Moment, TimeUse, When};
 
 /// These commands change something without asking. Scripts pass `--yes` to them all the same.
 fn accept_yes(command: clap::Command) -> clap::Command {
@@ -20,7 +22,9 @@ fn accept_yes(command: clap::Command) -> clap::Command {
 #[doc(hidden)]
 #[must_use]
 pub fn command() -> clap::Command {
-    Cli::command()
+    TIMES
+        .into_iter()
+        .fold(Cli::command(), accept_more_times)
         .subcommands([reboot::command(), hosts::command()])
         .mut_subcommand("doctor", |it| doctor::add_flags(report::add_flag(it)))
         .mut_subcommand("info", info::add_flag)
@@ -33,6 +37,29 @@ pub fn command() -> clap::Command {
                 |yes: clap::Arg| yes.hide(false).help_heading(None).help("Outside the cluster, run without asking");
             add_name(run).mut_arg("command", |command| command.index(2)).mut_arg("yes", ask)
         })
+}
+
+/// A command, its argument that is a time, and the parser.
+type TimeArgument = (&'static str, &'static str, fn(&str) -> Result<When, String>);
+
+const TIMES: [TimeArgument; 4] = [
+    ("pause", "time", pause::parse_time),
+    ("limits", "until", |text| When::parse(text, TimeUse::Until)),
+    ("logs", "since", |text| When::parse(text, TimeUse::Since)),
+    ("history", "since", |text| When::parse(text, TimeUse::Since)),
+];
+
+/// The field in [`Cli`] cannot hold every time, so it gets a placeholder. [`LaterArgs`] has the time.
+fn accept_more_times(line: clap::Command, (command, argument, parse): TimeArgument) -> clap::Command {
+    let check = move |text: &str| parse(text).map(|_| Moment::After(Duration::ZERO));
+    let change = |it: clap::Arg| it.value_parser(check).allow_hyphen_values(argument == "since");
+    line.mut_subcommand(command, |it| it.mut_arg(argument, change))
+}
+
+fn time(matches: &ArgMatches) -> Option<When> {
+    TIMES.into_iter().find_map(|(command, argument, parse)| {
+        parse(matches.subcommand_matches(command)?.get_raw(argument)?.next_back()?.to_str()?).ok()
+    })
 }
 
 const NAME: &str = "droplet_or_group";
@@ -56,6 +83,7 @@ pub struct LaterArgs {
     /// A droplet or a group.
     pub name: Option<String>,
     pub runs_unasked: bool,
+    pub time: Option<When>,
     pub reboot: Option<reboot::RebootArgs>,
     pub hosts: Option<hosts::HostsArgs>,
 }
@@ -68,6 +96,7 @@ pub fn parse(matches: &ArgMatches) -> Result<(Cli, LaterArgs), clap::Error> {
         only_checks_config: info::is_check(matches),
         name: matches.subcommand().and_then(|(_, it)| it.try_get_one::<String>(NAME).ok().flatten().cloned()),
         runs_unasked: matches.subcommand_matches("run").is_some_and(|run| run.get_flag("yes")),
+        time: time(matches),
         renews: deploy::is_renewal(matches),
         reboot: reboot::args(matches).transpose()?,
         hosts: hosts::args(matches).transpose()?,

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::find::{DropletChoice, find_start, refreshes};
 use crate::cluster::{Droplet, DropletId, LogSource, Outliers};
-use crate::config::Moment;
+use crate::config::{Moment, When};
 use crate::logs::{Collector, LogBatch, LogEnd, LogLine, LogNotice, LogQuery, MAX_DROPLETS, Severity};
 use crate::policy::Refusal;
 use crate::program::console::{Console, Ink};
@@ -25,7 +25,7 @@ pub struct LogsArgs {
     /// Continue with new lines and new droplets
     #[arg(short, long)]
     pub follow: bool,
-    /// How far to go back, such as 2h, 18:00 or "2026-11-28 06:00"
+    /// How far to go back, such as 2h, 18:00 or "yesterday 6pm"
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = Moment::parse_past)]
     pub since: Moment,
     /// Only show lines with this text, in upper or lower case
@@ -52,7 +52,13 @@ const MAX_PAST_LINES_WHEN_FOLLOWING: usize = 10_000;
 const REMOVED: &str = "The logs of removed droplets are gone";
 
 /// Runs the command.
-pub async fn run(args: &LogsArgs, subject: Subject<'_>, is_dry_run: bool, console: Console) -> Result<Exit, Failure> {
+pub async fn run(
+    args: &LogsArgs,
+    since: &When,
+    subject: Subject<'_>,
+    is_dry_run: bool,
+    console: Console,
+) -> Result<Exit, Failure> {
     // `--command` can change a droplet, so it is restricted like `run`.
     if let Some(refusal) = args.command.as_ref().and(Refusal::from_flags(subject.config().read_only, is_dry_run)) {
         return Err(refusal.into());
@@ -66,7 +72,7 @@ pub async fn run(args: &LogsArgs, subject: Subject<'_>, is_dry_run: bool, consol
     if args.command.is_some() && !is_one_droplet {
         choice = choice.without_guests(&observation, console);
     }
-    let query = query(args, subject, find_start(args.since, observation.at, &subject.policy().schedule, console)?);
+    let query = query(args, subject, find_start(since, observation.at, &subject.policy().schedule, console)?);
     if args.on.is_empty() && observation.last_scaled_at().is_some_and(|at| at > query.since) {
         console.note(&format!("The cluster was scaled in this period. {REMOVED}"));
     }

@@ -61,7 +61,7 @@ pub use status::StatusArgs;
 pub use top::TopArgs;
 pub use unlock::UnlockArgs;
 
-use crate::config::Environment;
+use crate::config::{Environment, Moment};
 use crate::program::cluster_flags::ClusterFlags;
 pub use crate::program::console::{Console, Style};
 use crate::program::diagnostics;
@@ -123,6 +123,7 @@ fn dispatch(cli: &Cli, later: &LaterArgs, environment: &Environment, console: Co
     let operate =
         |kind, name, yes| change(&open()?, console, async |it| scale::run(kind, name, yes, it, console).await);
     let (name, all) = (later.name.as_deref(), Sought::ClusterOrAccount);
+    let time = |given: Moment| later.time.clone().unwrap_or_else(|| given.into());
     let look = Look { global, environment, console };
     if let Some(args) = &later.reboot {
         return change(&open()?, console, async |it| reboot::run(args, it, console).await);
@@ -154,8 +155,12 @@ fn dispatch(cli: &Cli, later: &LaterArgs, environment: &Environment, console: Co
         }
         Some(CliCommand::Auto(args)) if args.watch => block_on(service::run(args, global, environment, console)),
         Some(CliCommand::Auto(_)) => change(&open()?, console, async |it| auto::run(it, console).await),
-        Some(CliCommand::Limits(args)) => change(&open()?, console, async |it| limits::run(args, it, console).await),
-        Some(CliCommand::Pause(args)) => change(&open()?, console, async |it| pause::pause(args, it, console).await),
+        Some(CliCommand::Limits(args)) => {
+            change(&open()?, console, async |it| limits::run(args, args.until.map(time), it, console).await)
+        }
+        Some(CliCommand::Pause(args)) => {
+            change(&open()?, console, async |it| pause::pause(&time(args.time), it, console).await)
+        }
         Some(CliCommand::Resume) => change(&open()?, console, async |it| pause::resume(it, console).await),
         Some(CliCommand::Unlock(args)) => {
             change(&open()?, console, async |it| unlock::run(args, it, environment, console).await)
@@ -180,13 +185,13 @@ fn dispatch(cli: &Cli, later: &LaterArgs, environment: &Environment, console: Co
             let command = Box::pin(run::run(args, it, later.runs_unasked, global.dry_run, console));
             if let Subject::Cluster(session) = it { settling(command, session, console).await } else { command.await }
         }),
-        Some(CliCommand::Logs(args)) => {
-            look.at(Sought::named(name, &args.on), async |it| logs::run(args, it, global.dry_run, console).await)
-        }
+        Some(CliCommand::Logs(args)) => look.at(Sought::named(name, &args.on), async |it| {
+            logs::run(args, &time(args.since), it, global.dry_run, console).await
+        }),
         Some(CliCommand::Cost) => look.at(all, async |it| cost::run(it, console).await),
         Some(CliCommand::History(args)) => {
             diagnostics::start(global, console);
-            block_on(history::run(args, global, environment, console))
+            block_on(history::run(args, args.since.map(time), global, environment, console))
         }
         Some(CliCommand::Init(args)) if args.undo => {
             change(&open()?, console, async |it| init::undo(args, it, console).await)

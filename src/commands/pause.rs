@@ -5,10 +5,11 @@ use std::time::Duration;
 use clap::Args;
 use serde_json::json;
 
+use super::find::note_meaning;
 use super::text;
 use crate::cloud::{ApiRequest, Cloud};
 use crate::cluster::{DropletId, Pause, elapsed, format_duration};
-use crate::config::{Moment, parse_duration};
+use crate::config::{Moment, TimeUse, When};
 use crate::policy::Refusal;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
@@ -26,22 +27,25 @@ pub struct PauseArgs {
 }
 
 fn pause_time(text: &str) -> Result<Moment, String> {
-    // `pause 02:00:00` means two hours.
-    match Moment::parse(text)? {
-        moment if parse_duration(text).is_err() && !matches!(moment, Moment::After(_)) => Ok(moment),
-        _ => duration_within(text, Duration::from_secs(60), Pause::LONGEST).map(Moment::After),
+    parse_time(text)?.duration().map_or_else(|| Moment::parse(text), |time| Ok(Moment::After(time)))
+}
+
+pub fn parse_time(text: &str) -> Result<When, String> {
+    let when = When::parse(text, TimeUse::Pause)?;
+    if let Some(time) = when.duration() {
+        duration_within(&format!("{}s", time.as_secs()), Duration::from_secs(60), Pause::LONGEST)?;
     }
+    Ok(when)
 }
 
 /// Pauses autoscaling. A new pause replaces the previous one.
-pub async fn pause(args: &PauseArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+pub async fn pause(time: &When, session: &Session, console: Console) -> Result<Exit, Failure> {
+    note_meaning(time, console);
     let observation = session.observer().read().await?;
     let base = observation.require_base(session.spec()).map_err(Refusal::from)?.droplet.id;
     let (now, schedule) = (session.client.clock().now(), &session.policy().schedule);
-    let until = args
-        .time
-        .resolve(now, &schedule.time_zone)
-        .filter(|until| *until > now && elapsed(now, *until) <= Pause::LONGEST);
+    let until =
+        time.resolve(now, &schedule.time_zone).filter(|until| *until > now && elapsed(now, *until) <= Pause::LONGEST);
     let pause =
         Pause { until: until.ok_or_else(|| Failure::new(Exit::Usage, "the pause must end within the next 30 days"))? };
     let tag = pause.tag(&session.spec().clone_prefix);
@@ -52,9 +56,9 @@ pub async fn pause(args: &PauseArgs, session: &Session, console: Console) -> Res
     session.cloud.add_tag(&tag, base).await?;
     delete_tags(&*session.cloud, &previous).await?;
     let name = &session.spec().name;
-    let time = match args.time {
-        Moment::After(time) => format!("for {}", format_duration(time)),
-        _ => format!("until {}", schedule.format(pause.until)),
+    let time = match time.duration() {
+        Some(time) => format!("for {}", format_duration(time)),
+        None => format!("until {}", schedule.format(pause.until)),
     };
     let resume = session.command_flags.command("resume");
     let mut message = format!("Autoscaling of {name} is paused {time} on every machine. `{resume}` ends the pause");

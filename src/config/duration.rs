@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::{Span, SpanRelativeTo};
 
-/// Parses a duration: `120` (seconds), `90s`, `1h 30m`, `500ms`, `7d` or `7 days`.
+/// Parses a duration: `120` (seconds), `90s`, `1h 30m`, `1h30`, `500ms`, `7d`, `7 days` or `half an hour`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let text = text.trim();
     let span = |text: &str| {
@@ -14,7 +14,32 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let seconds = text.parse().ok().map(Duration::from_secs);
     seconds
         .or_else(|| span(text))
+        .or_else(|| span(&spell_out(text)?))
         .ok_or_else(|| format!("{text:?} is not a duration. Examples: 90s, 2m, 1h 30m, 7 days"))
+}
+
+/// Rewrites what people say into what `Span` reads.
+fn spell_out(text: &str) -> Option<String> {
+    // `1M` is a month to many programs.
+    let is_unclear = text.split(|c: char| !c.is_alphabetic()).any(|word| word == "M");
+    let text = Some(text.to_lowercase().replace(" and ", " ")).filter(|_| !is_unclear)?;
+    if text == "half an hour" {
+        return Some("30m".to_owned());
+    } else if let Some(unit) = ["a ", "an ", "one "].into_iter().find_map(|one| text.strip_prefix(one)) {
+        return Some(format!("1 {unit}"));
+    } else if let Some(days) =
+        ["d", "days"].into_iter().find_map(|unit| text.strip_suffix(unit)?.trim().parse::<f64>().ok())
+    {
+        return Some(format!("{:.6}h", days * 24.0));
+    }
+    // In `1h30`, the last number has the next smaller unit. `1h5` could be meant as 1.5 hours.
+    let start = text.trim_end_matches(|c: char| c.is_ascii_digit());
+    let unit = match (start.chars().last()?, text.len() - start.len()) {
+        ('h', 2) => "m",
+        ('m', 2) => "s",
+        _ => "",
+    };
+    Some(text + unit)
 }
 
 #[cfg(test)]
@@ -41,11 +66,29 @@ mod tests {
             ("1 hour, 30 minutes", 5400),
             ("90 seconds", 90),
             ("5 min", 300),
+            ("1h30", 5400),
+            ("2 Hours and 1 minute", 7260),
+            ("half an hour", 1800),
+            ("a day", 86_400),
+            ("1.5d", 129_600),
         ] {
             assert_eq!(parse_duration(text), Ok(Duration::from_secs(seconds)), "{text}");
         }
         assert_eq!(parse_duration("500ms"), Ok(Duration::from_millis(500)));
-        for invalid in ["", "d", "soon", "-5s", "-1d", "12x", "2 fortnights", "1.5.2s", "99999999999999999999"] {
+        for invalid in [
+            "",
+            "d",
+            "soon",
+            "-5s",
+            "-1d",
+            "12x",
+            "1M",
+            "1h5",
+            "infd",
+            "2 fortnights",
+            "1.5.2s",
+            "99999999999999999999",
+        ] {
             assert!(parse_duration(invalid).is_err(), "{invalid}");
         }
     }

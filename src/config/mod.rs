@@ -33,6 +33,7 @@ mod renamed;
 mod schedule;
 mod structure;
 mod token;
+mod when;
 
 pub use cluster::ClusterConfig;
 pub use duration::parse_duration;
@@ -54,3 +55,4 @@ pub use released::{load, load_existing, parse_str};
 pub use renamed::current_value;
 pub(crate) use token::team_warning;
 pub use token::{Token, TokenError, token};
+pub(crate) use when::{TimeUse, When};

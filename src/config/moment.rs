@@ -91,9 +91,20 @@ fn parse_date(text: &str) -> Option<Moment> {
     }
 }
 
-/// Parses `6:00` or `18:00:30`.
+/// Parses `6:00`, `18:00:30`, `6pm`, `6.30 p.m.` or `noon`.
 pub(super) fn parse_time_of_day(text: &str) -> Option<Time> {
-    ["%H:%M", "%H:%M:%S"].into_iter().find_map(|format| Time::strptime(format, text).ok())
+    let clock = |text: &str| ["%H:%M", "%H:%M:%S"].into_iter().find_map(|format| Time::strptime(format, text).ok());
+    let lower = text.to_lowercase().replace(".m.", "m");
+    let (time, added_hours) = match (lower.as_str(), lower.strip_suffix("am"), lower.strip_suffix("pm")) {
+        ("midnight", ..) => ("12", 0),
+        ("noon", ..) => ("12", 12),
+        (_, Some(time), _) => (time, 0),
+        (.., Some(time)) => (time, 12),
+        _ => return clock(text),
+    };
+    let time = time.trim_end().replace('.', ":");
+    let time = clock(&time).or_else(|| clock(&format!("{time}:00"))).filter(|time| (1..=12).contains(&time.hour()))?;
+    time.with().hour(time.hour() % 12 + added_hours).build().ok()
 }
 
 /// Parses a date, and returns it as clocks in this zone show it.

@@ -86,7 +86,12 @@ fn parse_dates(from: DateTime, until: Option<String>, zone: &TimeZone) -> Result
 }
 
 fn parse_weekly(at: &str) -> Result<SchedulePeriod, String> {
-    let (days, time) = at.trim().rsplit_once(' ').unwrap_or(("Mon-Sun", at.trim()));
+    // `6 pm` has a blank of its own.
+    let mut blanks = at.match_indices(' ').map(|(place, _)| at.split_at(place));
+    let whole = parse_time_of_day(at.trim()).map(|_| ("Mon-Sun", at));
+    let split = whole.or_else(|| blanks.find(|(_, time)| parse_time_of_day(time.trim()).is_some()));
+    let (days, time) = split.or_else(|| at.trim().rsplit_once(' ')).unwrap_or(("Mon-Sun", at));
+    let time = time.trim();
     let time = parse_time_of_day(time).ok_or_else(|| format!(". {time:?} is not a time from 00:00 to 23:59"))?;
     let days = days.split(',').map(parse_days).collect::<Result<Vec<_>, _>>()?.concat();
     Ok(SchedulePeriod::Weekly { days, time })

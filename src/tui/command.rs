@@ -8,7 +8,7 @@ use super::tab::Tab;
 use super::view::Context;
 use crate::cloud::RebootMethod;
 use crate::cluster::{DropletId, Observation, Pause, TemporaryLimits, elapsed, plural};
-use crate::config::Moment;
+use crate::config::{TimeUse, When};
 use crate::keymap::{KeyAction, KeyContext};
 use crate::policy::Refusal;
 use crate::scaling::{Change, Deployment, Intent, Selection};
@@ -120,13 +120,13 @@ fn deploy(name: &str, flags: &[&str], context: &Context, seen: &Observation) -> 
     Ok(deployment.with_options(flags.contains(&"--extra"), flags.contains(&"--retire-base").then_some(true)))
 }
 
-fn resolve(time: &str, context: &Context) -> Result<Option<Timestamp>, String> {
-    Ok(Moment::parse(time)?.resolve(context.now, &context.cluster.policy.schedule.time_zone))
+fn resolve(time: &str, purpose: TimeUse, context: &Context) -> Result<Option<Timestamp>, String> {
+    Ok(When::parse(time, purpose)?.resolve(context.now, &context.cluster.policy.schedule.time_zone))
 }
 
 fn pause(time: &str, context: &Context) -> Result<Intent, String> {
-    let until =
-        resolve(time, context)?.filter(|until| *until > context.now && elapsed(context.now, *until) <= Pause::LONGEST);
+    let until = resolve(time, TimeUse::Pause, context)?
+        .filter(|until| *until > context.now && elapsed(context.now, *until) <= Pause::LONGEST);
     Ok(Intent::Pause(Some(Pause { until: until.ok_or("The pause must end within the next 30 days")? })))
 }
 
@@ -155,7 +155,7 @@ pub fn parse_limits([min, max, until]: [&str; 3], context: &Context) -> Result<T
         count.ok_or_else(|| format!("{text:?} is not a number from 1 to 1000"))
     };
     let (min, max, at) = (count(min)?, count(max)?, context.now);
-    let until = resolve(until, context)?.filter(|until| TemporaryLimits::allows(at, *until));
+    let until = resolve(until, TimeUse::Until, context)?.filter(|until| TemporaryLimits::allows(at, *until));
     Ok(TemporaryLimits { at, until: until.ok_or(TemporaryLimits::PERIOD)?, min, max })
 }
 

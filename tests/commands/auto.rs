@@ -34,6 +34,24 @@ fn auto_scales_up_under_load() {
 }
 
 #[test]
+fn every_command_takes_times_in_words_and_says_how_it_read_one_with_two_meanings() {
+    let (cloud, home) = (Api::new(1, 0.25), tempfile::tempdir().unwrap());
+    for (arguments, expected) in [
+        (&["pause", "tomorrow 6pm"][..], " 18:00 UTC on every machine"),
+        (&["pause", "18:00:00"], "read as a duration of 18h"),
+        (&["limits", "--max", "4", "--until", "18:00:00"], "read as a time of day"),
+        (&["limits", "--max", "4", "--until", "mon 8am EST"], " 13:00"),
+        (&["history", "--since", "yesterday"], " 00:00 UTC"),
+        (&["history", "--since", "-2h"], "limits"),
+        (&["history", "--since", "08:02:00"], "write \"at 08:02:00\""),
+    ] {
+        let output = program(home.path(), &cloud.url, arguments).args(["-o", "text"]).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(output.status.success() && text.contains(expected), "{arguments:?}: {text}");
+    }
+}
+
+#[test]
 fn a_pause_stops_autoscaling_but_not_manual_commands_until_it_ends() {
     let cloud = Api::new(1, 0.9);
     let (code, document, err) = quick(&cloud, &["pause", "2h"]);
