@@ -167,6 +167,9 @@ impl Problem {
             Self::NoBaseDroplet { .. } => {
                 "tag it, or name another droplet as `base_droplet` in the configuration".to_owned()
             }
+            Self::NoLoadBalancer { name, .. } if ["false", "none", "no", "off"].contains(&&*name.to_lowercase()) => {
+                "if the cluster has none, write `load_balancer = false` without quotes".to_owned()
+            }
             Self::NoLoadBalancer { closest: Some(closest), .. } => {
                 format!("set `load_balancer = \"{closest}\"` in the configuration")
             }

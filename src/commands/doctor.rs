@@ -15,7 +15,7 @@ use crate::cluster::{Observation, plural};
 use crate::config::{Origin, Receiver};
 use crate::doctor::{Diagnosis, Facts, MissingScopes, Program, Topic, check_by_login, check_databases, diagnose};
 use crate::findings::Level;
-use crate::hook::is_executable;
+use crate::hook::{is_executable, program_name};
 use crate::next::Goal;
 use crate::policy::Refusal;
 use crate::program::console::{Console, Style, safe};
@@ -162,10 +162,11 @@ async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
         }
     }
     let is_local = client.hooks().of_cluster(&cluster.spec.name).remote_drain.is_none();
+    let drain = &cluster.spec.clone.drain;
     let program = Program {
         missing_scopes,
         ssh_keys,
-        missing_drain: cluster.spec.clone.drain.first().filter(|program| is_local && !is_executable(program)).cloned(),
+        missing_drain: drain.first().filter(|program| is_local && !is_executable(program)).map(|_| program_name(drain)),
         clock_offset: client.clock().offset(),
         usage: client.usage(),
         has_default_thresholds: !cluster.settings.iter().any(|setting| is_chosen(&setting.key, &setting.origin)),

@@ -102,6 +102,9 @@ pub fn read_cluster(
     adapt_defaults(input, &mut timing, &mut policy);
     policy.drains_like_balancer = input.is_default("timing.drain");
     let policy = Policy { metrics_step: timing.metrics_step, ..policy };
+    // A load balancer can have this name, but then no droplet drains.
+    let is_quoted_false = load_balancer.eq_ignore_ascii_case("false") && !clone.drain.is_empty();
+    let load_balancer = if is_quoted_false { String::new() } else { load_balancer };
     let name = name.to_owned();
     let spec =
         ClusterSpec { name, tag, base_droplet, snapshot, clone_prefix, load_balancer, clone, protect, timing, logs };
@@ -194,7 +197,7 @@ fn read_clone(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (Clon
         list("extra_tags", "a list of tags", extra_tag).default(Vec::<Value>::new()).example(vec!["env:production"]),
         "Tags in addition to the cluster's tag.",
     );
-    let (ClonePrograms { check, drain, drain_timeout }, hooks) = read_hooks(input);
+    let (ClonePrograms { check, drain, drain_timeout }, hooks) = read_hooks(input, resolve);
     let user_data = user_data_file.and_then(|path| {
         let path = resolve(&path);
         read_text(&path, MAX_USER_DATA_BYTES)

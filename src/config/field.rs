@@ -208,16 +208,6 @@ pub fn list<T: PartialEq + 'static>(
     })
 }
 
-/// Parses a program, or a list of a program and its arguments.
-pub fn parse_program(value: &Value) -> Option<Vec<String>> {
-    let words = match value {
-        Value::String(program) => vec![program.clone()],
-        Value::Array(words) => words.iter().map(|word| word.as_str().map(str::to_owned)).collect::<Option<_>>()?,
-        _ => return None,
-    };
-    words.first().is_some_and(|program| !program.is_empty()).then_some(words)
-}
-
 /// A list of tables that `parse` converts. Like for other fields, it may replace each by a clearer notation.
 pub fn tables<T: 'static>(
     name: &'static str,
@@ -247,11 +237,13 @@ pub fn keys(name: &'static str) -> Field<Vec<Key>> {
 }
 
 pub fn flag(name: &'static str) -> Field<bool> {
-    Field::new(name, "true or false", |value| value.as_bool().ok_or_else(String::new))
+    Field::new(name, "true or false", |value| {
+        value.as_bool().or_else(|| value.as_str()?.to_lowercase().parse().ok()).ok_or_else(String::new)
+    })
 }
 
 /// Returns the number in a value. Environment variables hold it as text.
-fn to_number(value: &Value) -> Option<f64> {
+pub fn to_number(value: &Value) -> Option<f64> {
     match value {
         Value::Integer(number) => Some(*number as f64),
         Value::Float(number) => Some(*number),

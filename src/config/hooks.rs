@@ -1,12 +1,14 @@
 //! The settings of the programs for a cluster's droplets.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use toml::Value;
 
 use super::cluster::{CLONE, DAY, seconds};
-use super::field::{Field, duration, parse_program};
+use super::field::{Field, duration};
 use super::input::Input;
+use super::program::{locate_program, parse_program};
 use crate::cluster::{CloneSpec, format_duration};
 use crate::hook::{CloneHooks, HookCommand, Preparation};
 
@@ -17,7 +19,7 @@ pub struct ClonePrograms {
     pub drain_timeout: Duration,
 }
 
-pub fn read_hooks(input: &mut Input<'_>) -> (ClonePrograms, CloneHooks) {
+pub fn read_hooks(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (ClonePrograms, CloneHooks) {
     let prepare = input.read(
         &CLONE,
         hook("prepare").example(vec!["/usr/local/bin/install-release"]),
@@ -45,6 +47,12 @@ pub fn read_hooks(input: &mut Input<'_>) -> (ClonePrograms, CloneHooks) {
         duration("drain_timeout", seconds(1)..=DAY * 30).default(format_duration(CloneSpec::default().drain_timeout)),
         "Report a droplet that is not idle after this time, and stop automatic removals. It is not removed while it is busy.",
     );
+    let [prepare, check, drain] = [prepare, check, drain].map(|mut command| {
+        if let Some(HookCommand::Local(words)) = &mut command {
+            locate_program(words, resolve);
+        }
+        command
+    });
     let ((check, remote_check), (drain, remote_drain)) = (split(check), split(drain));
     let prepare = prepare.map(|command| Preparation { command, timeout });
     (ClonePrograms { check, drain, drain_timeout }, CloneHooks { prepare, remote_check, remote_drain })

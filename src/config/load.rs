@@ -13,7 +13,9 @@ use super::flags::Flags;
 use super::global::{api_url_warning, read_default_cluster, read_global, read_keymap};
 use super::input::{Input, Setting};
 use super::notify::Notify;
+use super::notify::Receiver;
 use super::problem::{ConfigError, ConfigErrors, Origin};
+use super::program::locate_program;
 use super::renamed::rename_settings;
 use super::structure;
 use crate::cloud::digitalocean::ApiUrl;
@@ -178,6 +180,11 @@ fn read(
     let may_choose_none = flags.any_cluster && !configures_cluster(environment);
     config.chosen = choose(&tables, default_cluster.as_deref(), may_choose_none, &mut input);
     let folder = path.and_then(Path::parent).unwrap_or(Path::new(""));
+    for notify in &mut config.notify {
+        if let Receiver::Command(words) = &mut notify.receiver {
+            locate_program(words, &|path| environment.resolve(path, folder));
+        }
+    }
     let mut hooks = BTreeMap::new();
     for (index, ClusterTable { name, origin, table }) in tables.into_iter().enumerate() {
         let variables = (config.selected() == index).then_some(environment);

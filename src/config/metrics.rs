@@ -7,8 +7,9 @@ use reqwest::Url;
 use toml::{Table, Value};
 
 use super::cluster::CLUSTER;
-use super::field::{Field, parse_program, to_text};
+use super::field::{Field, to_number, to_text};
 use super::input::Input;
+use super::program::{locate_program, parse_program};
 use crate::cloud::digitalocean::is_loopback;
 use crate::cluster::{Metric, MetricOrigin, OwnKind, ServerAccess};
 use crate::suggest::did_you_mean;
@@ -75,7 +76,8 @@ fn parse_metric(name: &str, table: &Value, resolve: &dyn Fn(&str) -> PathBuf) ->
     };
     let metric = Metric::own(name, *kind, parse_access(table, resolve)?);
     let (min, max) = metric.threshold_range();
-    let number = target.as_float().or(target.as_integer().map(|number| number as f64));
+    let percentage = target.as_str().and_then(|text| text.strip_suffix('%')?.trim().parse().ok());
+    let number = to_number(target).or(percentage);
     let target = number.filter(|number| (min..=max).contains(number));
     let target = target.ok_or_else(|| format!("needs a number from {min} to {max:e} as {key}"))?;
     Ok(ConfiguredMetric { metric, target, origin: parse_origin(table, resolve)? })
@@ -101,8 +103,9 @@ fn parse_access(table: &Table, resolve: &dyn Fn(&str) -> PathBuf) -> Result<Serv
 fn parse_origin(table: &Table, resolve: &dyn Fn(&str) -> PathBuf) -> Result<MetricOrigin, String> {
     match SOURCE_KEYS.map(|key| table.get(key)) {
         [Some(command), None, None, None] => {
-            let words = parse_program(command)
+            let mut words = parse_program(command)
                 .ok_or("needs a program, or a list of a program and its arguments, as command")?;
+            locate_program(&mut words, resolve);
             Ok(MetricOrigin::Command(words))
         }
         [None, Some(Value::String(url)), Some(Value::String(query)), file] if file.is_none_or(Value::is_str) => {

@@ -27,6 +27,7 @@ mod notify;
 mod permissions;
 mod policy;
 mod problem;
+mod program;
 mod release;
 mod released;
 mod renamed;

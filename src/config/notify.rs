@@ -5,8 +5,10 @@ use std::fmt;
 use reqwest::Url;
 use toml::{Table, Value};
 
-use super::field::{Field, parse_program, tables};
+use super::field::{Field, tables};
+use super::program::parse_program;
 use crate::cloud::digitalocean::is_loopback;
+use crate::hook::program_name;
 use crate::suggest::did_you_mean;
 
 /// An event that a user can be notified of.
@@ -127,7 +129,7 @@ impl fmt::Display for Receiver {
             Self::Slack(url) => write!(f, "slack {url}"),
             Self::Heartbeat(url) => write!(f, "heartbeat {url}"),
             // The arguments may contain a secret.
-            Self::Command(command) => write!(f, "command {}", command.first().map_or("", String::as_str)),
+            Self::Command(command) => write!(f, "command {}", program_name(command)),
         }
     }
 }

@@ -22,7 +22,7 @@ impl HookCommand {
     #[must_use]
     pub fn name(&self) -> String {
         match self {
-            Self::Local(words) => words.first().cloned().unwrap_or_default(),
+            Self::Local(words) => super::program_name(words),
             Self::Remote(line) => {
                 let is_program = |word: &&str| word.chars().all(|c| c.is_alphanumeric() || "/._-~".contains(c));
                 format!("{} over SSH", line.split_whitespace().next().filter(is_program).unwrap_or("a command"))

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 
 pub use self::clone::{CloneCall, CloneHooks, HookCommand, Preparation};
 pub use self::process::Processes;
-pub(crate) use self::process::{is_executable, run_here};
+pub(crate) use self::process::{is_executable, program_name, run_here};
 use crate::text::clean;
 
 /// One run of a program.

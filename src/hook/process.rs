@@ -1,5 +1,6 @@
 //! Runs a program on this machine. It gets none of our own variables, since those may contain the token.
 
+use std::io::ErrorKind;
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -20,6 +21,8 @@ const MAX_OUTPUT_BYTES: usize = 4096;
 /// How long the output may take after the program has ended. What it has started in the background can keep the pipe open.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_millis(200);
 
+const NO_SHELL: &str = r#"there is no such program. No shell reads the text, so write a list: ["PROGRAM", "ARGUMENT"], or ["sh", "-c", "LINE"]"#;
+
 /// Runs programs on this machine.
 #[derive(Debug)]
 pub struct Processes;
@@ -35,10 +38,13 @@ impl Hooks for Processes {
 
 pub async fn run_here(call: HookCall) -> HookEnd {
     let (mut out, mut errors) = (Vec::new(), Vec::new());
+    let has_tilde = call.words.iter().skip(1).any(|word| word.starts_with("~/"));
     let status = wait_for_exit(call, &mut out, &mut errors).await;
     let [stdout, stderr] = [out, errors].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     let result = status.and_then(|status| {
         let text = explain_exit(describe_failure(&status.to_string(), &stderr), status, &stderr);
+        let text =
+            if has_tilde && stderr.contains("~/") { format!("{text}. `~` is not expanded in arguments") } else { text };
         match status.code() {
             Some(0) => Ok(()),
             Some(126 | 127) => Err(HookError::CannotRun(text)),
@@ -50,7 +56,11 @@ pub async fn run_here(call: HookCall) -> HookEnd {
 
 async fn wait_for_exit(call: HookCall, out: &mut Vec<u8>, errors: &mut Vec<u8>) -> Result<ExitStatus, HookError> {
     let HookCall { words, variables, limit, has_output } = call;
-    let cannot_run = |error: std::io::Error| HookError::CannotRun(explain_io(&error));
+    let cannot_run = |error: std::io::Error| {
+        let is_line =
+            error.kind() == ErrorKind::NotFound && words.first().is_some_and(|program| is_command_line(program));
+        HookError::CannotRun(if is_line { NO_SHELL.to_owned() } else { explain_io(&error) })
+    };
     let (program, arguments) = words.split_first().ok_or_else(|| HookError::CannotRun("no command".to_owned()))?;
     let inherited = ["PATH", "HOME", "LANG"].into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
     let output = || if has_output { Stdio::piped() } else { Stdio::null() };
@@ -75,6 +85,20 @@ async fn wait_for_exit(call: HookCall, out: &mut Vec<u8>, errors: &mut Vec<u8>) 
     // What it has started in the background may continue.
     group.0 = None;
     Ok(status)
+}
+
+fn is_command_line(program: &str) -> bool {
+    program.contains(char::is_whitespace) && !Path::new(program).exists()
+}
+
+/// Returns the program without its arguments, which may contain a secret. They may have been written into the same text.
+pub fn program_name(words: &[String]) -> String {
+    match words.first().map_or("", String::as_str) {
+        line if is_command_line(line) => {
+            format!("{} …", line.split_whitespace().next().filter(|word| !word.contains('=')).unwrap_or("a line"))
+        }
+        program => program.to_owned(),
+    }
 }
 
 /// Returns true if a program with this name or path can be started.
