@@ -1,6 +1,7 @@
 //! The sources of the user's own metrics. Each is one file that implements [`SampleSource`].
 
 mod command;
+mod layout;
 mod prometheus;
 
 use std::future::ready;
