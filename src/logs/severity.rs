@@ -1,6 +1,7 @@
 //! Recognises the lines that report a problem.
 
-use serde::Serialize;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 
 use super::formats::{LEVEL_NAMES, LEVELS, STATUSES, without_colors};
 
@@ -40,6 +41,22 @@ const WORDS: [(Severity, &[&str]); 3] = [
     ),
 ];
 
+/// A line of a program inside a record of Docker, Fluent Bit or the journal.
+#[derive(Deserialize)]
+struct Wrapper {
+    #[serde(alias = "MESSAGE")]
+    log: String,
+    /// A record with a level of its own is no wrapper.
+    #[serde(alias = "severity", alias = "lvl", alias = "levelname")]
+    level: Option<IgnoredAny>,
+}
+
+fn unwrap(text: &str) -> Option<String> {
+    let is_candidate = text.starts_with('{') && (text.contains(r#""log":"#) || text.contains(r#""MESSAGE""#));
+    let wrapper: Wrapper = is_candidate.then(|| serde_json::from_str(text).ok())??;
+    wrapper.level.is_none().then(|| unwrap(&wrapper.log).unwrap_or(wrapper.log))
+}
+
 impl Severity {
     /// Converts a priority of syslog.
     pub(super) fn of_priority(priority: &str) -> Self {
@@ -52,8 +69,12 @@ impl Severity {
 
     /// Judges a line by its stated level and its HTTP status, or else by its words.
     pub(super) fn of_text(text: &str) -> Self {
-        let text = without_colors(text);
-        // Docker wraps each line in its files.
+        let content = unwrap(text);
+        let text = content.as_deref().map_or(text, str::trim_end);
+        // rsyslog writes control characters as octal numbers.
+        let decoded = text.contains("#0").then(|| text.replace("#011", "\t").replace("#033", "\x1b"));
+        let text = without_colors(decoded.as_deref().unwrap_or(text));
+        // A line that was cut is no JSON.
         let text = text.strip_prefix(r#"{"log":""#).unwrap_or(&text);
         match (LEVELS.first(text).map(|(_, level)| Self::of_level(level)), STATUSES.first(text)) {
             (None | Some(Self::Info), Some((_, status))) if status.starts_with('5') => Self::Error,
@@ -100,6 +121,24 @@ mod tests {
                 assert_eq!(Severity::of_text(example), expected, "{example}");
             }
         }
+    }
+
+    #[test]
+    fn a_wrapper_has_the_severity_of_its_content() {
+        let examples = LEVELS.examples().chain(STATUSES.examples());
+        for line in examples.chain([
+            "2026-12-26T10:00:00Z\tERROR\tno stock",
+            "\x1b[31merror\x1b[0m: no stock",
+            "GET /error 200",
+        ]) {
+            let docker = serde_json::json!({ "log": format!("{line}\n"), "stream": "stderr" }).to_string();
+            let forwarded = serde_json::json!({ "date": 1, "log": docker }).to_string();
+            let syslog = line.replace('\t', "#011").replace('\x1b', "#033");
+            for wrapped in [docker, forwarded, syslog] {
+                assert_eq!(Severity::of_text(&wrapped), Severity::of_text(line), "{wrapped}");
+            }
+        }
+        assert_eq!(Severity::of_text(r#"{"level":"error","log":"access"}"#), Severity::Error);
     }
 
     #[test]
