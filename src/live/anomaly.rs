@@ -23,19 +23,37 @@ const FULL_SOON_S: f64 = 1800.0;
 /// Something odd about a droplet.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Anomaly {
-    OomKill { ago: Duration },
-    DiskFull(Disk),
-    InodesUsed { path: String, percent: f64 },
-    DiskFills { path: String, minutes_left: f64 },
-    Runaway { program: ProgramUsage, time: Duration, usual_percent: Option<f64> },
-    LowMemory { percent: f64, largest: ProgramUsage },
-    StolenCpu { percent: f64 },
+    OomKill {
+        ago: Duration,
+    },
+    /// It is full or read-only.
+    DiskTrouble(Disk),
+    InodesUsed {
+        path: String,
+        percent: f64,
+    },
+    DiskFills {
+        path: String,
+        minutes_left: f64,
+    },
+    Runaway {
+        program: ProgramUsage,
+        time: Duration,
+        usual_percent: Option<f64>,
+    },
+    LowMemory {
+        percent: f64,
+        largest: ProgramUsage,
+    },
+    StolenCpu {
+        percent: f64,
+    },
 }
 
 impl Anomaly {
     /// Returns true if something has failed or is about to, instead of being slow.
     pub fn is_severe(&self) -> bool {
-        matches!(self, Self::OomKill { .. } | Self::DiskFull(_) | Self::InodesUsed { .. })
+        matches!(self, Self::OomKill { .. } | Self::DiskTrouble(_) | Self::InodesUsed { .. })
     }
 }
 
@@ -43,7 +61,7 @@ impl fmt::Display for Anomaly {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::OomKill { ago } => write!(f, "out of memory: a process was killed {} ago", format_duration(*ago)),
-            Self::DiskFull(disk) => f.write_str(&disk.summary()),
+            Self::DiskTrouble(disk) => f.write_str(&disk.summary()),
             Self::InodesUsed { path, percent } => write!(f, "{path} has used {percent:.0}% of its inodes"),
             Self::DiskFills { path, minutes_left } => write!(f, "{path} will be full in about {minutes_left:.0}m"),
             Self::Runaway { program, time, usual_percent } => {
@@ -51,8 +69,9 @@ impl fmt::Display for Anomaly {
                 usual_percent.map_or(Ok(()), |usual| write!(f, ", {usual:.0}% on the others"))
             }
             Self::LowMemory { percent, largest } => {
-                let size = format_bytes(f64::from(largest.memory_kib) * 1024.0);
-                write!(f, "memory is {percent:.0}% full: {} has {size}", largest.name)
+                let size = format_bytes(f64::from(largest.certain_memory_kib()) * 1024.0);
+                let at_least = if largest.certain_memory_kib() < largest.memory_kib { "at least " } else { "" };
+                write!(f, "memory is {percent:.0}% full: {} has {at_least}{size}", largest.name)
             }
             Self::StolenCpu { percent } => write!(f, "{percent:.0}% of its CPU is stolen by the host"),
         }
@@ -74,7 +93,7 @@ pub fn find_anomalies(
     for (track, sample) in timeline.samples() {
         let suspect = Suspect { track, sample, peers: &peers };
         let mut anomalies = vec![suspect.oom_kill()];
-        anomalies.extend(sample.disks.iter().map(|disk| full_disk(disk, full_percent?)));
+        anomalies.extend(sample.disks.iter().map(|disk| check_disk(disk, full_percent)));
         if sample.has_booted(boot_time) {
             let filling = full_percent.and_then(|_| sample.disks.iter().find_map(|disk| suspect.filling(disk)));
             let runaway = sample.programs().take(3).find_map(|program| suspect.runaway(program));
@@ -86,11 +105,11 @@ pub fn find_anomalies(
     found
 }
 
-fn full_disk(disk: &Disk, full_percent: f64) -> Option<Anomaly> {
-    if disk.percent() >= full_percent {
-        return Some(Anomaly::DiskFull(disk.clone()));
+fn check_disk(disk: &Disk, full_percent: Option<f64>) -> Option<Anomaly> {
+    if disk.is_read_only || disk.percent() >= full_percent? {
+        return Some(Anomaly::DiskTrouble(disk.clone()));
     }
-    let percent = disk.inodes_percent.filter(|percent| *percent >= full_percent)?;
+    let percent = disk.inodes_percent.filter(|percent| Some(*percent) >= full_percent)?;
     Some(Anomaly::InodesUsed { path: disk.path.clone(), percent })
 }
 
@@ -158,7 +177,7 @@ impl Suspect<'_> {
     fn low_memory(&self) -> Option<Anomaly> {
         let percent = self.sample.get(Gauge::Memory).filter(|percent| *percent >= SATURATED_PERCENT)?;
         let limit = self.usual(|peer| peer.get(Gauge::Memory))? + MEMORY_DISTANCE_PERCENT;
-        let largest = self.sample.programs().max_by_key(|program| program.memory_kib)?.clone();
+        let largest = self.sample.programs().max_by_key(|program| program.certain_memory_kib())?.clone();
         let is_lasting = self.recent(5).all(|sample| sample.get(Gauge::Memory) >= Some(limit));
         is_lasting.then_some(Anomaly::LowMemory { percent, largest })
     }

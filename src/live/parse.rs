@@ -9,7 +9,9 @@ use super::{Disk, Gauge, LiveSample, ProgramUsage, SCAN_INTERVAL_S, Scan};
 use crate::text::{escape, fit};
 
 const MAX_PROGRAMS: usize = 150;
-const MAX_DISKS: usize = 16;
+const MAX_DISKS: usize = 24;
+/// Every machine has several file systems in memory that are nearly empty.
+const SHOWN_MEMORY_DISK_PERCENT: f64 = 25.0;
 const DISK_INTERVAL_S: i64 = 20;
 const COUNTERS: [&str; 11] =
     ["uptime", "cpu", "load", "stalled-cpu", "stalled-memory", "stalled-io", "memory", "oom", "net", "tcp", "programs"];
@@ -78,10 +80,9 @@ impl ProbeParser {
         match word {
             "end" => return true,
             "program" if self.programs.len() < MAX_PROGRAMS => self.programs.extend(parse_program(rest)),
-            "disk" => {
-                if let Some(disks) = self.new_disks.as_mut().filter(|disks| disks.len() < MAX_DISKS) {
-                    disks.extend(parse_disk(rest));
-                }
+            "exact" => self.programs.last_mut().into_iter().for_each(|program| program.counts_shared_once = true),
+            "disk" | "memory-disk" | "read-only" => {
+                self.new_disks.iter_mut().for_each(|disks| read_disk(word, rest, disks));
             }
             "disks" => self.disks = Arc::new(self.new_disks.take().unwrap_or_default()),
             _ => match COUNTERS.into_iter().find(|known| *known == word) {
@@ -159,7 +160,26 @@ fn parse_program(line: &str) -> Option<ProgramUsage> {
     let mut next = || words.next()?.parse::<u32>().ok();
     let (processes, ticks, memory_kib, started_s, pid) = (next()?, next()?, next()?, next()?, next()?);
     let name = printable(words.next()?, 20).into();
-    Some(ProgramUsage { name, processes, cpu_percent: ticks.into(), memory_kib, started_s, pid })
+    Some(ProgramUsage {
+        name,
+        processes,
+        cpu_percent: ticks.into(),
+        memory_kib,
+        counts_shared_once: false,
+        started_s,
+        pid,
+    })
+}
+
+fn read_disk(word: &str, rest: &str, disks: &mut Vec<Disk>) {
+    if word == "read-only" {
+        let path = printable(rest, 60);
+        disks.iter_mut().filter(|disk| disk.path == path).for_each(|disk| disk.is_read_only = true);
+    } else if disks.len() < MAX_DISKS {
+        let is_filling =
+            |disk: &Disk| disk.percent().max(disk.inodes_percent.unwrap_or(0.0)) >= SHOWN_MEMORY_DISK_PERCENT;
+        disks.extend(parse_disk(rest).filter(|disk| word == "disk" || is_filling(disk)));
+    }
 }
 
 fn parse_disk(line: &str) -> Option<Disk> {
@@ -171,6 +191,7 @@ fn parse_disk(line: &str) -> Option<Disk> {
         used_bytes: (blocks - free) * block,
         available_bytes: available * block,
         inodes_percent: Some(((1.0 - free_inodes / inodes) * 100.0).round()).filter(|percent| *percent >= 0.0),
+        is_read_only: false,
     };
     (free <= blocks && disk.percent().is_finite()).then_some(disk)
 }
@@ -205,6 +226,15 @@ mod tests {
         );
         assert_eq!((sample.disks[0].path.as_str(), sample.disks[0].inodes_percent), ("/mnt/my data", None));
         assert!(respond(&mut parser, 103, FIRST).is_none(), "a reset is a gap");
+    }
+
+    #[test]
+    fn a_file_system_in_memory_is_listed_once_it_fills() {
+        let mut parser = ProbeParser::default();
+        respond(&mut parser, 100, FIRST);
+        let disks = "memory-disk 1 100 99 99 9 9 /run\nmemory-disk 1 100 2 2 9 9 /dev/shm\nmemory-disk 1 100 99 99 9 0 /tmp\ndisks";
+        let sample = respond(&mut parser, 102, &format!("uptime 12\n{disks}")).unwrap();
+        assert_eq!(sample.disks.iter().map(|disk| &disk.path).collect::<Vec<_>>(), ["/dev/shm", "/tmp"]);
     }
 
     #[test]

@@ -192,8 +192,10 @@ pub struct ProgramUsage {
     pub processes: u32,
     /// Its share of all vCPUs.
     pub cpu_percent: f64,
-    /// Resident memory. Pages that its processes share count several times.
+    /// Resident memory.
     pub memory_kib: u32,
+    /// False if pages that its processes share count several times. An old probe cannot tell, nor can a user who is not root.
+    pub counts_shared_once: bool,
     /// The droplet's uptime when its oldest process started.
     pub started_s: u32,
     /// Its busiest process.
@@ -201,6 +203,11 @@ pub struct ProgramUsage {
 }
 
 impl ProgramUsage {
+    /// Returns the memory that it has however much its processes share.
+    pub(super) fn certain_memory_kib(&self) -> u32 {
+        if self.counts_shared_once { self.memory_kib } else { self.memory_kib / self.processes.max(1) }
+    }
+
     /// Returns its name and its CPU usage: `puma 41%`.
     pub(crate) fn summary(&self) -> String {
         format!("{} {:.0}%", self.name, self.cpu_percent)
@@ -216,6 +223,8 @@ pub struct Disk {
     /// Without what is reserved for root.
     pub available_bytes: f64,
     pub inodes_percent: Option<f64>,
+    /// True if it should be writable, but is not.
+    pub is_read_only: bool,
 }
 
 impl Disk {
@@ -225,6 +234,9 @@ impl Disk {
     }
 
     pub(crate) fn summary(&self) -> String {
+        if self.is_read_only {
+            return format!("{} has become read-only", self.path);
+        }
         format!("{} is {:.0}% full, {} left", self.path, self.percent(), format_bytes(self.available_bytes))
     }
 }

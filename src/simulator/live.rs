@@ -56,8 +56,13 @@ impl Probe {
             (since < now).then(|| world.droplet_series(self.id, DropletSeries::Load1, since, now).pop()).flatten();
         let metrics = droplet.machine.snapshot();
         let (used_bytes, available_bytes) = (metrics.disk_size - metrics.disk_free, metrics.disk_free);
-        let disks =
-            Arc::new(vec![Disk { path: "/".to_owned(), used_bytes, available_bytes, inodes_percent: Some(6.0) }]);
+        let disks = Arc::new(vec![Disk {
+            path: "/".to_owned(),
+            used_bytes,
+            available_bytes,
+            inodes_percent: Some(6.0),
+            is_read_only: false,
+        }]);
         let cores = f64::from(droplet.size.vcpus);
         let sample = |second: i64| {
             let mut rng = Rng::with_seed(Rng::with_seed(self.id).u64(..) ^ second.unsigned_abs());
@@ -98,6 +103,7 @@ fn programs(droplet: &Droplet, second: i64, booted: i64, busy_vcpus: f64) -> Vec
         processes: 1,
         cpu_percent: percent(RUNAWAY_VCPUS),
         memory_kib: 131 * 1024,
+        counts_shared_once: true,
         started_s: u32::try_from(since - booted).unwrap_or(0),
         pid: 48_113,
     });
@@ -109,6 +115,7 @@ fn programs(droplet: &Droplet, second: i64, booted: i64, busy_vcpus: f64) -> Vec
         processes,
         cpu_percent: work * share,
         memory_kib: mib * 1024,
+        counts_shared_once: true,
         started_s: 0,
         pid,
     });

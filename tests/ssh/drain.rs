@@ -9,7 +9,8 @@ use crate::jobs::commands::{QUICK, program};
 use crate::jobs::configuration;
 
 /// The options of the probe's key in the manual of 0.2.0, which are still on droplets.
-const RELEASED_PROBE: &str = r#"restrict,command="echo dropscale-ready; exec /bin/sh /usr/local/bin/dropscale-probe" "#;
+pub const RELEASED_PROBE: &str =
+    r#"restrict,command="echo dropscale-ready; exec /bin/sh /usr/local/bin/dropscale-probe" "#;
 
 pub fn key_options() -> &'static str {
     include_str!("../../docs/hooks.md").lines().find_map(|line| line.strip_suffix("ssh-ed25519 AAAA…")).unwrap()

@@ -5,5 +5,6 @@ mod fast_path;
 pub mod fleet;
 mod logs;
 mod prepare;
+mod probe;
 mod run;
 mod top;

@@ -19,6 +19,7 @@ pub struct Story {
     programs: Vec<ProgramUsage>,
     gauges: Vec<(Gauge, f64)>,
     free_gb: f64,
+    is_read_only: bool,
     /// `Some` if there is no sample.
     silence: Option<Result<(), SshError>>,
 }
@@ -36,8 +37,16 @@ impl Story {
             (Gauge::Connections, work * 2.0),
         ];
         let name = member.droplet.name.clone();
-        let mut story =
-            Self { name, second, uptime_s: 90_000, programs: Vec::new(), gauges, free_gb: 17.0, silence: None };
+        let mut story = Self {
+            name,
+            second,
+            uptime_s: 90_000,
+            programs: Vec::new(),
+            gauges,
+            free_gb: 17.0,
+            is_read_only: false,
+            silence: None,
+        };
         for (name, cpu_percent) in [("puma", work), ("nginx", 4.0), ("sidekiq", 2.0), ("sshd", 0.0)] {
             story.run(name, cpu_percent, -80_000);
         }
@@ -56,6 +65,7 @@ impl Story {
             processes: 1,
             cpu_percent,
             memory_kib,
+            counts_shared_once: false,
             started_s,
             pid: 4711,
         });
@@ -71,6 +81,7 @@ impl Story {
             used_bytes: 25.0 * 2_f64.powi(30) - available_bytes,
             available_bytes,
             inodes_percent: None,
+            is_read_only: self.is_read_only,
         };
         let uptime_s = f64::from(self.uptime_s) + f64::from(i32::try_from(self.second).unwrap());
         let sample = LiveSample::new(second, uptime_s, Some(Arc::new(scan)), Arc::new(vec![disk]))
@@ -143,7 +154,20 @@ fn the_page_names_the_process_and_the_droplet() {
 #[test]
 fn each_kind_of_trouble_has_its_sentence() {
     type Trouble = fn(&mut Story);
-    let troubles: [(Trouble, &str); 5] = [
+    let troubles: [(Trouble, &str); 7] = [
+        (|it| it.is_read_only = true, "✗ web001  / has become read-only"),
+        (
+            |it| {
+                it.gauges.push((Gauge::Memory, 95.0));
+                it.programs.push(ProgramUsage {
+                    name: "forks".into(),
+                    processes: 12,
+                    memory_kib: 543_000,
+                    ..ProgramUsage::default()
+                });
+            },
+            "! web001  memory is 95% full: sidekiq has 205 MB",
+        ),
         (|it| it.free_gb = 0.7, "✗ web001  / is 97% full, 717 MB left"),
         (
             |it| it.free_gb = 6.0 - f64::from(i32::try_from(it.second).unwrap()) / 100.0,
