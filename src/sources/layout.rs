@@ -50,7 +50,11 @@ fn is_file_name(name: &str, command: &[String]) -> bool {
 
 /// Returns true for `jobs` or `COUNT(DISTINCT id)`, and false for a sentence or several columns.
 fn is_title(line: &str) -> bool {
-    let name = line.split_once('(').filter(|_| line.ends_with(')')).map_or(line, |(function, _)| function);
+    let is_arithmetic = |c: char| c.is_ascii_digit() || " +-*/.".contains(c);
+    let name = line
+        .split_once('(')
+        .filter(|_| line.trim_end_matches(is_arithmetic).ends_with(')'))
+        .map_or(line, |(function, _)| function);
     name.starts_with(|c: char| c.is_alphabetic() || "_?@".contains(c))
         && name.chars().all(|c| c.is_alphanumeric() || "_?@%".contains(c))
         && !line.contains(['\t', '|'])
@@ -77,6 +81,7 @@ mod tests {
             "-[ RECORD 1 ]\ncount | 33\n\n",
             "COUNT(DISTINCT id)\n33\n",
             "+----------+\n| count(*) |\n+----------+\n|       33 |\n+----------+\n",
+            "sum(n) / 2\n33\n",
             "(integer) 33\n",
             "\"33\"\n",
             "      33 /var/spool/jobs\n",
