@@ -3,6 +3,7 @@
 #
 #   restrict,command="/bin/sh /usr/local/bin/dropscale-dispatch 'systemctl stop worker'" ssh-ed25519 AAAA…
 #
+# The argument --last-words also allows the end of the journal and of the output of cloud-init.
 # A request is only compared with these. Nothing in it is ever run.
 
 case $SSH_ORIGINAL_COMMAND in
@@ -11,6 +12,19 @@ case $SSH_ORIGINAL_COMMAND in
 '*)
     echo dropscale-ready
     exec /bin/sh "${0%/*}/dropscale-probe"
+    ;;
+'echo dropscale-ready
+# dropscale-last-words
+'*)
+    for allowed; do
+        [ "$allowed" = --last-words ] || continue
+        echo dropscale-ready
+        tail -n 20 /var/log/cloud-init-output.log 2>/dev/null
+        printf '\ndropscale-log-follows\n'
+        exec journalctl -q --no-pager -o short-iso -n 100 2>&1
+    done
+    echo 'the key lacks --last-words in authorized_keys' >&2
+    exit 1
     ;;
 esac
 

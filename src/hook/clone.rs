@@ -40,6 +40,8 @@ pub struct CloneHooks {
     pub remote_check: Option<String>,
     /// `clone.drain`, if it runs on the droplet.
     pub remote_drain: Option<String>,
+    /// `record`: whether dropscale logs in to keep programs and last words.
+    pub records: bool,
 }
 
 /// What makes a new clone ready for its check.

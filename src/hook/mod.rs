@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use jiff::Timestamp;
 
 pub use self::clone::{CloneCall, CloneHooks, HookCommand, Preparation};
 pub use self::process::Processes;
 pub(crate) use self::process::{is_executable, program_name, run_here};
+use crate::cluster::{ClusterSpec, Droplet};
 use crate::text::clean;
 
 /// One run of a program.
@@ -74,6 +76,11 @@ pub trait Hooks: fmt::Debug + Send + Sync {
     /// Returns what a cluster's configuration has beyond its `ClusterSpec`.
     fn of_cluster(&self, _name: &str) -> CloneHooks {
         CloneHooks::default()
+    }
+
+    /// Keeps the last log lines of a clone that is about to be removed.
+    fn keep_last_words(&self, _spec: &ClusterSpec, _droplet: &Droplet, _now: Timestamp) -> BoxFuture<'static, ()> {
+        async {}.boxed()
     }
 
     /// Runs a program for a droplet.

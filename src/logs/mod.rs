@@ -7,6 +7,7 @@
 
 mod collector;
 mod formats;
+mod last_lines;
 mod merge;
 mod notice;
 mod parse;
@@ -22,6 +23,7 @@ use std::time::Duration;
 pub use collector::{Collector, LogBatch};
 use futures::future::BoxFuture;
 use jiff::Timestamp;
+pub(crate) use last_lines::{LastLines, read_last_lines};
 pub use notice::LogNotice;
 pub use severity::Severity;
 use tokio::sync::mpsc;

@@ -32,6 +32,35 @@ pub fn command(query: &LogQuery) -> String {
     format!("exec {}", join_for_any_shell(&["sh", "-c", &format!("{END_WITH_INPUT} date '+%s %z %N'; {body}")]))
 }
 
+/// How many last lines are read of a failed clone, and the line between the two parts. `assets/dispatch.sh` has the same.
+pub const CLOUD_INIT_LINES: usize = 20;
+pub const LAST_LINES: usize = 100;
+pub const LOG_FOLLOWS: &str = "dropscale-log-follows";
+
+/// Returns the command for the end of cloud-init's output and of the log. The dispatcher recognises it by its comment.
+pub fn last_lines(source: &LogSource) -> String {
+    let log = match source {
+        LogSource::Journal(units) => {
+            format!(
+                "journalctl -q --no-pager -o short-iso -n {LAST_LINES} {}",
+                join(units.iter().map(|unit| format!("--unit={unit}")))
+            )
+        }
+        // The file that was changed last comes last.
+        LogSource::Files(paths) => format!(
+            r#"ls -dtr -- {} | while IFS= read -r f; do case $f in {COMPRESSED}) ;; *) tail -n {LAST_LINES} -- "$f"; echo;; esac; done"#,
+            paths.iter().map(|path| quote_pattern(path)).collect::<Vec<_>>().join(" ")
+        ),
+        LogSource::Command(command) => format!("DROPSCALE_SINCE=$(($(date +%s) - 600)) sh -c {}", quote(command)),
+    };
+    let start =
+        format!("tail -n {CLOUD_INIT_LINES} /var/log/cloud-init-output.log 2>/dev/null; echo; echo {LOG_FOLLOWS}");
+    format!(
+        "# dropscale-last-words\nexec {}",
+        join_for_any_shell(&["sh", "-c", &format!("{END_WITH_INPUT} {start}; {log}")])
+    )
+}
+
 /// Returns how many of the last lines the droplet sends.
 pub fn past_lines_to_read(query: &LogQuery) -> usize {
     match (&query.source, query.end) {

@@ -68,7 +68,7 @@ impl Severity {
     }
 
     /// Judges a line by its stated level and its HTTP status, or else by its words.
-    pub(super) fn of_text(text: &str) -> Self {
+    pub(crate) fn of_text(text: &str) -> Self {
         let content = unwrap(text);
         let text = content.as_deref().map_or(text, str::trim_end);
         // rsyslog writes control characters as octal numbers.

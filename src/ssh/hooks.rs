@@ -23,6 +23,10 @@ impl ConfiguredHooks {
         settings.1.extend(clusters.clone());
     }
 
+    pub fn ssh(&self) -> Ssh {
+        self.settings().0.clone()
+    }
+
     fn settings(&self) -> MutexGuard<'_, (Ssh, BTreeMap<String, CloneHooks>)> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -40,7 +44,7 @@ impl Hooks for ConfiguredHooks {
     fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
         match call.command.clone() {
             HookCommand::Local(words) => run_here(call.here(&words)).boxed(),
-            HookCommand::Remote(line) => run_there(self.settings().0.clone(), line, call).boxed(),
+            HookCommand::Remote(line) => run_there(self.ssh(), line, call).boxed(),
         }
     }
 }

@@ -4,7 +4,7 @@
 use tokio::time::{sleep, timeout};
 
 use super::leave::{FINISHING, KEPT, REMOVED};
-use super::{Form, TaggedClone, balancer, creation, deletion, prepare};
+use super::{Form, TaggedClone, balancer, creation, deletion, last_words, prepare};
 use crate::cloud::{Cloud, NewDroplet};
 use crate::cluster::{DropletId, FailureClass, Observation, OperationTag, Role, UNPREPARED_TAG};
 use crate::policy::Refusal;
@@ -177,6 +177,7 @@ async fn remove_addition(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone
     if let Some(balancer) = &observation.load_balancer {
         balancer::detach(work, balancer, clone.id).await?;
     }
+    last_words::keep(work, &droplet).await;
     deletion::with_fresh_reads(work, clone, deletion::delete(work, clone, observation.load_balancer.as_ref())).await?;
     work.enter(Phase::Cleanup);
     clone.delete_pending_tag(work).await;

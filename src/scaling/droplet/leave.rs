@@ -4,9 +4,9 @@
 
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 
-use super::{Form, TaggedClone, deletion, minimum};
+use super::{Form, TaggedClone, deletion, last_words, minimum};
 use crate::cloud::Cloud;
-use crate::cluster::{DropletStatus, FailureClass, LoadBalancer, Member, Observation};
+use crate::cluster::{Droplet, DropletStatus, FailureClass, LoadBalancer, Member, Observation};
 use crate::scaling::Phase;
 use crate::scaling::result::{Achievement, Done, DropletResult, HOW_TO_FINISH, Stop};
 use crate::scaling::run::{DropletWork, Remains};
@@ -58,6 +58,8 @@ pub struct FormerPlace {
     pub had_left: bool,
     /// True if the clone was serving until now.
     served: bool,
+    /// The droplet, if it is removed because it has failed.
+    failed: Option<Box<Droplet>>,
 }
 
 impl FormerPlace {
@@ -65,7 +67,10 @@ impl FormerPlace {
         let balancer = observation.load_balancer.clone();
         let had_left = balancer.as_ref().is_some_and(|balancer| !balancer.has(clone.id));
         let may_serve = |member| minimum::may_serve(member, observation, &work.run.spec);
-        Self { balancer, had_left, served: observation.member(clone.id).is_some_and(may_serve) }
+        let failed =
+            observation.member(clone.id).filter(|member| last_words::has_failed(member, observation, &work.run.spec));
+        let failed = failed.map(|member| Box::new(member.droplet.clone()));
+        Self { balancer, had_left, served: observation.member(clone.id).is_some_and(may_serve), failed }
     }
 }
 
@@ -134,6 +139,9 @@ impl<'a, C: Cloud> Removal<'a, C> {
     async fn drain_and_delete(&mut self, place: Option<FormerPlace>) -> Result<(), Stop> {
         let Some(place) = place else { return Ok(()) };
         self.form.drain(self, &place).await?;
+        if let Some(droplet) = &place.failed {
+            last_words::keep(self.work, droplet).await;
+        }
         deletion::with_fresh_reads(self.work, self.clone, self.shut_down_and_delete(&place)).await
     }
 

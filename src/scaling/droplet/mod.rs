@@ -16,6 +16,7 @@ mod deletion;
 mod form;
 pub mod jobs;
 pub mod join;
+mod last_words;
 pub mod leave;
 mod minimum;
 pub mod outside;

@@ -1,0 +1,28 @@
+//! Lets the logs of a failed clone be kept. That comes before the last checks of its removal, and nothing depends on it.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use crate::cloud::Cloud;
+use crate::cluster::{ClusterSpec, Droplet, Health, Member, Observation, ReleaseState};
+use crate::scaling::run::DropletWork;
+
+const LONGEST_DELAY: Duration = Duration::from_secs(10);
+
+/// Returns true if a clone never served, is unhealthy, or has the version that is being taken back.
+pub fn has_failed(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
+    let release =
+        observation.release.as_ref().filter(|it| it.state == ReleaseState::Rejected && observation.releasing.is_some());
+    member.is_pending()
+        || member.health == Health::Unhealthy
+        || release.is_some_and(|it| it.other.is_of(&member.droplet, spec) == Some(true))
+}
+
+pub async fn keep(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) {
+    let (hooks, spec) = (work.run.cloud.hooks(), &work.run.spec);
+    if hooks.of_cluster(&spec.name).records {
+        work.note("reading its last log lines");
+        let _ = timeout(LONGEST_DELAY, hooks.keep_last_words(spec, droplet, work.run.cloud.clock().now())).await;
+    }
+}
