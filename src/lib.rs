@@ -29,6 +29,8 @@ mod next;
 pub mod observe;
 pub mod policy;
 mod program;
+#[doc(hidden)]
+pub mod recording;
 pub mod release;
 mod sandbox;
 pub mod scaling;

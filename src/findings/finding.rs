@@ -8,7 +8,7 @@ use super::{FindingGroup, FindingKind, ReleaseFinding};
 use crate::cluster::{Droplet, DropletId, Problem};
 
 /// The importance of a message.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Level {
     /// Good to know.

@@ -1,6 +1,6 @@
 //! What people have written for a released version, and what it has written itself, still works. Each version has a folder with the name
 //! of its commit: its example configuration, further documented values, a theme, command lines with the fields of their documents, and
-//! a journal.
+//! a journal. `recording` has an example of each version of its format.
 
 mod cloud;
 mod library;
@@ -29,7 +29,10 @@ const NAMES: [&str; 5] = [
 #[test]
 fn everything_for_a_released_version_still_works() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
-    let folders = fs::read_dir(root).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir());
+    let folders = fs::read_dir(root)
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| path.join("commands.txt").exists());
     let mut faults = Vec::new();
     for folder in folders {
         // `{id}` is the ID of a droplet.

@@ -1,0 +1,108 @@
+//! The files of recordings. Each has one writer and one hour of one cluster, so writers never meet, and reading a night opens only
+//! that night.
+
+use std::fs;
+use std::hash::Hasher;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// Below the state folder. Its name has the version of the format.
+const FOLDER: &str = "recording/v1";
+
+pub const HOUR_S: i64 = 3600;
+
+/// How much is kept of all clusters together.
+#[derive(Debug, Clone, Copy)]
+pub struct RecordingLimits {
+    pub hours: i64,
+    pub bytes: u64,
+    /// Nothing is written to a disk that has less than this left.
+    pub reserve_bytes: u64,
+}
+
+impl Default for RecordingLimits {
+    fn default() -> Self {
+        Self { hours: 7 * 24, bytes: 200_000_000, reserve_bytes: 500_000_000 }
+    }
+}
+
+/// Tells the files of a cluster from those of others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Shelf {
+    cluster: u64,
+    /// 0 if the account is unknown.
+    account: u64,
+}
+
+impl Shelf {
+    #[must_use]
+    pub fn new(api_url: &str, cluster: &str, account: Option<&str>) -> Self {
+        Self { cluster: hash(&format!("{api_url} {cluster}")), account: account.map_or(0, hash) }
+    }
+
+    fn matches(self, other: Self) -> bool {
+        self.cluster == other.cluster && (self.account == other.account || self.account == 0 || other.account == 0)
+    }
+}
+
+fn hash(text: &str) -> u64 {
+    let mut hasher = fnv::FnvHasher::default();
+    hasher.write(text.as_bytes());
+    hasher.finish()
+}
+
+pub fn folder(state_folder: &Path) -> PathBuf {
+    state_folder.join(FOLDER)
+}
+
+/// `hour` counts from 1970. `run` is the random ID of the process that writes.
+pub fn file_name(hour: i64, shelf: Shelf, run: &str) -> String {
+    format!("{hour}-{:016x}-{:016x}-{run}.jsonl", shelf.cluster, shelf.account)
+}
+
+pub struct RecordedFile {
+    pub path: PathBuf,
+    pub hour: i64,
+    shelf: Shelf,
+    pub run: String,
+}
+
+/// Returns the files in no order. It leaves out whatever has another kind of name.
+fn list(folder: &Path) -> io::Result<impl Iterator<Item = RecordedFile>> {
+    let describe = |entry: fs::DirEntry| {
+        let name = entry.file_name().into_string().ok()?;
+        let mut parts = name.strip_suffix(".jsonl")?.splitn(4, '-');
+        let hour = parts.next()?.parse().ok()?;
+        let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
+        let shelf = Shelf { cluster: number()?, account: number()? };
+        let file = RecordedFile { path: entry.path(), hour, shelf, run: parts.next()?.to_owned() };
+        entry.file_type().ok()?.is_file().then_some(file)
+    };
+    Ok(fs::read_dir(folder)?.flatten().filter_map(describe))
+}
+
+/// Returns the files of a cluster that concern a period, the oldest first.
+pub fn find(state_folder: &Path, shelf: Shelf, [from, to]: [i64; 2]) -> io::Result<Vec<RecordedFile>> {
+    let hours = from.div_euclid(HOUR_S)..=to.div_euclid(HOUR_S);
+    let mut files: Vec<RecordedFile> = match list(&folder(state_folder)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        all => all?.filter(|file| hours.contains(&file.hour) && file.shelf.matches(shelf)).collect(),
+    };
+    files.sort_by(|a, b| (a.hour, &a.run).cmp(&(b.hour, &b.run)));
+    Ok(files)
+}
+
+/// Deletes the oldest files until the rest is young enough, and leaves `room_bytes` below the limit.
+pub fn prune(folder: &Path, retention: RecordingLimits, now_hour: i64, room_bytes: u64) -> io::Result<()> {
+    let mut files: Vec<RecordedFile> = list(folder)?.collect();
+    files.sort_by_key(|file| std::cmp::Reverse(file.hour));
+    let mut bytes = room_bytes;
+    for file in files {
+        bytes += fs::metadata(&file.path).map_or(0, |it| it.len());
+        if bytes > retention.bytes || file.hour <= now_hour - retention.hours {
+            // Another process may have been faster.
+            let _ = fs::remove_file(&file.path);
+        }
+    }
+    Ok(())
+}

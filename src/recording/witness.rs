@@ -1,0 +1,110 @@
+//! Reads the last words of a failed clone, before it is removed.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, join};
+use jiff::Timestamp;
+use tokio::time::timeout;
+
+use super::Recorder;
+use super::entry::{LastWords, RecordedDroplet, RecordedEntry};
+use crate::cloud::SystemClock;
+use crate::cluster::{ClusterSpec, Droplet, LogSource, Member, Outliers, Role};
+use crate::hook::{CloneCall, CloneHooks, HookCall, HookEnd, HookError, Hooks};
+use crate::live::{LiveSample, Sampler, StoredSample};
+use crate::logs::{LastLines, read_last_lines};
+use crate::ssh::{ConfiguredHooks, Ssh};
+
+/// The removal waits ten seconds at most.
+const READING_TIME: Duration = Duration::from_secs(8);
+
+/// The programs of the configuration, and the reading of last words.
+#[derive(Debug)]
+pub struct Witness {
+    hooks: Arc<ConfiguredHooks>,
+    recorder: Option<Arc<Recorder>>,
+    /// `Some` if a command wants them, whatever the configuration says.
+    heard: Arc<Mutex<Option<Vec<LastWords>>>>,
+}
+
+impl Witness {
+    pub fn new(hooks: Arc<ConfiguredHooks>, recorder: Option<Arc<Recorder>>) -> Self {
+        Self { hooks, recorder, heard: Arc::default() }
+    }
+
+    /// Reads last words from now on, and collects them for [`Self::take`].
+    pub fn listen(&self) {
+        *lock(&self.heard) = Some(Vec::new());
+    }
+
+    pub fn take(&self) -> Vec<LastWords> {
+        lock(&self.heard).take().unwrap_or_default()
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Hooks for Witness {
+    fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
+        self.hooks.run(call)
+    }
+
+    fn of_cluster(&self, name: &str) -> CloneHooks {
+        let hooks = self.hooks.of_cluster(name);
+        CloneHooks { records: hooks.records && self.recorder.is_some() || lock(&self.heard).is_some(), ..hooks }
+    }
+
+    fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
+        self.hooks.run_for(call)
+    }
+
+    fn keep_last_words(&self, spec: &ClusterSpec, droplet: &Droplet, now: Timestamp) -> BoxFuture<'static, ()> {
+        let (ssh, source, member) =
+            (self.hooks.ssh(), spec.logs.clone(), Member::new(droplet.clone(), Role::Clone, false));
+        let recorder = self.recorder.as_ref().map(|recorder| (Arc::clone(recorder), recorder.shelf(&spec.name, None)));
+        let (heard, at) = (Arc::clone(&self.heard), now.as_second());
+        async move {
+            let (words, sample) = read(&ssh, &source, &member, at).await;
+            if let Some((recorder, shelf)) = recorder {
+                // The local clock may differ from the server's.
+                let sample =
+                    sample.map(|sample| RecordedEntry::Live(words.droplet, StoredSample::of(&sample, None).at(at)));
+                let entries =
+                    [RecordedEntry::Droplet(RecordedDroplet::of(&member)), RecordedEntry::LastWords(words.clone())];
+                recorder.append(shelf, at, entries.into_iter().chain(sample).map(|entry| (at, entry)).collect());
+            }
+            lock(&heard).iter_mut().for_each(|all| all.push(words.clone()));
+        }
+        .boxed()
+    }
+}
+
+async fn read(ssh: &Ssh, source: &LogSource, member: &Member, at: i64) -> (LastWords, Option<LiveSample>) {
+    let droplet = &member.droplet;
+    let (lines, sample) =
+        join(read_last_lines(ssh, droplet, source, READING_TIME), timeout(READING_TIME, sample(ssh, member))).await;
+    let LastLines { log, cloud_init, problem } = lines;
+    (
+        LastWords { at, droplet: droplet.id.0, name: droplet.name.clone(), log, cloud_init, problem },
+        sample.ok().flatten(),
+    )
+}
+
+async fn sample(ssh: &Ssh, member: &Member) -> Option<LiveSample> {
+    let mut sampler = Sampler::new(Arc::new(ssh.clone()), Arc::new(SystemClock));
+    sampler.set_members(
+        [member],
+        &[],
+        &Outliers::new(std::slice::from_ref(member), Timestamp::UNIX_EPOCH, Duration::ZERO),
+    );
+    loop {
+        let mut update = sampler.next().await.updates.pop().filter(|update| update.error.is_none())?;
+        if let Some(sample) = update.samples.pop() {
+            return Some(sample);
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! Appends entries from its own thread. If the disk is slow, full or missing, they are lost, which is reported once.
+
+use std::collections::BTreeMap;
+use std::fs::{DirBuilder, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use rustix::fs::{OFlags, statvfs};
+
+use super::entry::RecordedEntry;
+use super::files::{self, HOUR_S, RecordingLimits, Shelf};
+
+/// The batches that can wait for a slow disk.
+const QUEUE_LENGTH: usize = 256;
+
+/// The size of all files is checked whenever this part of the limit was written.
+const PARTS_OF_LIMIT: u64 = 100;
+
+/// Entries, each with the time that decides about its file.
+pub(super) type Entries = Vec<(i64, RecordedEntry)>;
+
+enum RecorderJob {
+    Append {
+        shelf: Shelf,
+        now: i64,
+        entries: Entries,
+    },
+    /// The sender is dropped when everything before is written.
+    Flush(SyncSender<()>),
+}
+
+type SharedProblem = Arc<Mutex<Option<String>>>;
+
+/// Writes the recordings of this process.
+#[derive(Debug)]
+pub struct Recorder {
+    state_folder: PathBuf,
+    api_url: String,
+    run: String,
+    retention: RecordingLimits,
+    /// The thread starts with the first entry.
+    queue: OnceLock<SyncSender<RecorderJob>>,
+    problem: SharedProblem,
+}
+
+impl Recorder {
+    /// `run` has to be unique, and safe in the name of a file.
+    #[must_use]
+    pub fn new(state_folder: &Path, api_url: &str, run: &str, retention: RecordingLimits) -> Self {
+        let (state_folder, api_url, run) = (state_folder.to_owned(), api_url.to_owned(), run.to_owned());
+        Self { state_folder, api_url, run, retention, queue: OnceLock::new(), problem: Arc::default() }
+    }
+
+    #[must_use]
+    pub fn shelf(&self, cluster: &str, account: Option<&str>) -> Shelf {
+        Shelf::new(&self.api_url, cluster, account)
+    }
+
+    pub(crate) fn state_folder(&self) -> &Path {
+        &self.state_folder
+    }
+
+    pub(crate) fn run(&self) -> &str {
+        &self.run
+    }
+
+    /// Says why entries are being lost.
+    #[must_use]
+    pub fn problem(&self) -> Option<String> {
+        self.problem.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Never blocks.
+    pub(super) fn append(&self, shelf: Shelf, now: i64, entries: Entries) {
+        if !entries.is_empty() && self.queue().try_send(RecorderJob::Append { shelf, now, entries }).is_err() {
+            report(&self.problem, Some("the disk is too slow".to_owned()));
+        }
+    }
+
+    /// Waits until all entries are written, but no longer than this.
+    pub fn flush(&self, longest: Duration) {
+        let (done, wait) = sync_channel(1);
+        if self.queue.get().is_some_and(|queue| queue.try_send(RecorderJob::Flush(done)).is_ok()) {
+            let _ = wait.recv_timeout(longest);
+        }
+    }
+
+    fn queue(&self) -> &SyncSender<RecorderJob> {
+        self.queue.get_or_init(|| {
+            let (sender, jobs) = sync_channel(QUEUE_LENGTH);
+            let (folder, run, problem) =
+                (files::folder(&self.state_folder), self.run.clone(), Arc::clone(&self.problem));
+            let appender =
+                Appender { folder, run, retention: self.retention, pruned_in: 0, unchecked_bytes: 0, is_torn: false };
+            // Without a thread the queue is closed, which `append` reports.
+            let _ = thread::Builder::new().name("recording".to_owned()).spawn(move || appender.serve(&jobs, &problem));
+            sender
+        })
+    }
+}
+
+fn report(problem: &SharedProblem, new: Option<String>) {
+    let old = std::mem::replace(&mut *problem.lock().unwrap_or_else(PoisonError::into_inner), new.clone());
+    if let (None, Some(why)) = (old, new) {
+        tracing::warn!("Nothing is recorded: {why}. Scaling continues");
+    }
+}
+
+struct Appender {
+    folder: PathBuf,
+    run: String,
+    retention: RecordingLimits,
+    /// The hour of the last check of all files, and what was written since.
+    pruned_in: i64,
+    unchecked_bytes: u64,
+    /// Whether a file may end within a line.
+    is_torn: bool,
+}
+
+impl Appender {
+    fn serve(mut self, jobs: &Receiver<RecorderJob>, problem: &SharedProblem) {
+        for job in jobs {
+            match job {
+                RecorderJob::Append { shelf, now, entries } => {
+                    let result = self.append(shelf, now.div_euclid(HOUR_S), &entries);
+                    self.is_torn |= result.is_err();
+                    report(
+                        problem,
+                        result.err().map(|error| format!("cannot write to {}: {error}", self.folder.display())),
+                    );
+                }
+                RecorderJob::Flush(done) => drop(done),
+            }
+        }
+    }
+
+    fn append(&mut self, shelf: Shelf, now_hour: i64, entries: &Entries) -> io::Result<()> {
+        let mut texts = BTreeMap::<i64, Vec<u8>>::new();
+        for (at, entry) in entries.iter().filter(|(at, _)| at.div_euclid(HOUR_S) > now_hour - self.retention.hours) {
+            let start = || if self.is_torn { b"\n".to_vec() } else { Vec::new() };
+            let text = texts.entry(at.div_euclid(HOUR_S)).or_insert_with(start);
+            serde_json::to_writer(&mut *text, entry)?;
+            text.push(b'\n');
+        }
+        self.make_room(now_hour, texts.values().map(|text| text.len() as u64).sum())?;
+        let mut options = OpenOptions::new();
+        options
+            .append(true)
+            .create(true)
+            .mode(0o600)
+            .custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed());
+        for (hour, text) in texts {
+            options.open(self.folder.join(files::file_name(hour, shelf, &self.run)))?.write_all(&text)?;
+        }
+        Ok(())
+    }
+
+    fn make_room(&mut self, now_hour: i64, bytes: u64) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
+        let part = self.retention.bytes / PARTS_OF_LIMIT;
+        self.unchecked_bytes += bytes;
+        if self.pruned_in != now_hour || self.unchecked_bytes > part {
+            // A few other processes can write their parts meanwhile.
+            files::prune(&self.folder, self.retention, now_hour, bytes + 4 * part)?;
+            (self.pruned_in, self.unchecked_bytes) = (now_hour, 0);
+        }
+        let disk = statvfs(&self.folder)?;
+        if disk.f_bavail.saturating_mul(disk.f_frsize) < self.retention.reserve_bytes.saturating_add(bytes) {
+            let text = format!("the disk has less than {} MB left", self.retention.reserve_bytes / 1_000_000);
+            return Err(io::Error::new(io::ErrorKind::StorageFull, text));
+        }
+        Ok(())
+    }
+}
