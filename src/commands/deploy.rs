@@ -1,7 +1,9 @@
 //! `deploy`: releases a new version to all clones, and waits until that has ended. Any machine that scales the cluster continues if this
 //! one stops.
 
-use clap::{Arg, ArgAction, ArgMatches, Args, Command};
+use crate::cluster::last;
+use crate::logs::Severity;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
 use serde_json::{Value, json};
 
 use super::scale::{CONFIRMED, Preview, reporter};
@@ -45,21 +47,45 @@ pub struct DeployArgs {
     pub yes: bool,
 }
 
-/// Adds `--renew` to the command.
-pub fn add_flag(deploy: Command) -> Command {
-    let help =
-        "Replace the clones although the snapshot is in use, for new SSH keys or user data. Takes no new snapshot";
-    deploy.arg(
-        Arg::new("renew").long("renew").action(ArgAction::SetTrue).conflicts_with("undo").help_heading(None).help(help),
-    )
+/// The flags that [`DeployArgs`] has no field for.
+#[derive(Debug, Clone, Copy, Default, Args)]
+#[command(about = None, long_about = None, next_help_heading = None)]
+pub struct DeployFlags {
+    /// Replace the clones although the snapshot is in use, for new SSH keys or user data. Takes no new snapshot
+    #[arg(long, conflicts_with = "undo")]
+    renew: bool,
+    /// Keep the last log lines of clones that fail, and print the errors among them. They may contain secrets
+    #[arg(long)]
+    keep_logs: bool,
 }
 
-pub fn is_renewal(matches: &ArgMatches) -> bool {
-    matches.subcommand_matches("deploy").is_some_and(|deploy| deploy.get_flag("renew"))
+pub fn add_flags(deploy: Command) -> Command {
+    let about = deploy.get_about().cloned().unwrap_or_default();
+    DeployFlags::augment_args(deploy).about(about)
 }
+
+pub fn flags(matches: &ArgMatches) -> Result<DeployFlags, clap::Error> {
+    matches.subcommand_matches("deploy").map_or(Ok(DeployFlags::default()), DeployFlags::from_arg_matches)
+}
+
+/// The errors that are printed of each failed clone.
+const MAX_ERROR_LINES: usize = 10;
 
 /// Runs the command.
-pub async fn run(args: &DeployArgs, renews: bool, session: &Session, console: Console) -> Result<Exit, Failure> {
+pub async fn run(args: &DeployArgs, flags: DeployFlags, session: &Session, console: Console) -> Result<Exit, Failure> {
+    if flags.keep_logs {
+        session.witness.listen();
+    }
+    let result = Box::pin(release(args, flags.renew, session, console)).await;
+    for words in session.witness.take() {
+        let errors: Vec<&str> = words.lines().filter(|line| Severity::of_text(line) == Severity::Error).collect();
+        let lines = last(&errors, MAX_ERROR_LINES).iter().map(|line| format!("\n  {}", safe(line, console.style)));
+        console.warn(&(safe(&words.summary(), console.style) + &lines.collect::<String>()));
+    }
+    result
+}
+
+async fn release(args: &DeployArgs, renews: bool, session: &Session, console: Console) -> Result<Exit, Failure> {
     let command = DeployCommand { args, session, console };
     let mut controller = session.scaling_controller();
     let observation = controller.read_for_release().await?;

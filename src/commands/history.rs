@@ -21,11 +21,13 @@ use crate::cloud::digitalocean::{Client, ClientOptions};
 use crate::cloud::{Cloud, CloudError, CloudErrorKind, DropletAction};
 use crate::cluster::{DropletId, ReleaseRecord, ScalingRecord, format_duration, plural};
 use crate::config::{self, Config, Environment, Moment, When};
-use crate::journal::{self, Record, RecordKind, Tail};
+use crate::findings::Level;
+use crate::journal::{self, Record, RecordKind, SERVICE_FOLDER, Tail};
 use crate::observe::{MetricSelection, Observer};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::options::{Global, OutputFormat};
+use crate::recording::{LastWords, RecordedEvent, RecordedPeriod, Shelf};
 use crate::release::PastRelease;
 
 /// The arguments of `history`.
@@ -47,9 +49,6 @@ pub struct HistoryArgs {
 
 /// The timeout for each part that is read from the cloud.
 const CLOUD_TIMEOUT: Duration = Duration::from_secs(15);
-
-/// The state folder of the systemd unit.
-const SERVICE_FOLDER: &str = "/var/lib/dropscale";
 
 /// How often `--follow` reads the journal.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
@@ -75,6 +74,9 @@ enum HistoryEntry {
     /// A scaling that the journal does not know.
     Scaling(ScalingRecord),
     Release(Box<PastRelease>),
+    /// A problem that was recorded, and the name of its droplet.
+    Problem(RecordedEvent, String),
+    LastWords(LastWords),
 }
 
 /// Runs the command.
@@ -109,7 +111,12 @@ pub async fn run(
         // Clusters of different accounts can have the same name. Old records have no account.
         records.retain(|record| record.account.as_ref().is_none_or(|other| other == account));
     }
-    let mut entries = merge(records, cloud);
+    let recorded = config
+        .as_ref()
+        .ok()
+        .filter(|_| args.details)
+        .map(|config| read_recording(&folder, config, cloud.account.as_deref()));
+    let mut entries = merge(records, recorded.unwrap_or_default(), cloud);
     if let Some(since) = &since {
         let schedule = config.as_ref().map(|config| config.cluster().policy.schedule.clone()).unwrap_or_default();
         let start = find_start(since, Timestamp::now(), &schedule, console)?;
@@ -186,6 +193,17 @@ fn read_service_journal(folder: &Path, config: Option<&Config>, console: Console
     }
 }
 
+/// Reads this user's recording, and that of the service if it may be read.
+fn read_recording(folder: &Path, config: &Config, account: Option<&str>) -> RecordedPeriod {
+    let (mut recording, shelf) =
+        (RecordedPeriod::default(), Shelf::new(&config.api_url.to_string(), &config.cluster().spec.name, account));
+    for folder in [folder, Path::new(SERVICE_FOLDER)] {
+        // The journal in the same folder has reported why it cannot be read.
+        let _ = recording.read(folder, shelf, [0, i64::MAX]);
+    }
+    recording
+}
+
 fn cannot_read(folder: &Path, error: &io::Error) -> Failure {
     let text = format!("cannot read the journal in {}: {error}. Check who owns it", folder.display());
     Failure::new(Exit::Failed, text)
@@ -247,10 +265,11 @@ fn or_nothing<T: Default>(part: Result<T, Failure>, shown: &str, console: Consol
 }
 
 /// Merges records and the actions on the cluster's droplets, oldest first.
-fn merge(records: Vec<Record>, cloud: CloudHistory) -> Vec<HistoryEntry> {
+fn merge(records: Vec<Record>, recording: RecordedPeriod, cloud: CloudHistory) -> Vec<HistoryEntry> {
     let mut names = cloud.droplets;
     // The journal also knows droplets that were deleted.
     names.extend(records.iter().filter_map(|r| Some((DropletId(r.droplet?), r.droplet_name.clone()?))));
+    names.extend(recording.droplets.values().map(|droplet| (DropletId(droplet.id), droplet.name.clone())));
     let action = |action: DropletAction| {
         let name = names.get(&action.droplet?)?.clone();
         Some(HistoryEntry::Action(action, name))
@@ -266,6 +285,11 @@ fn merge(records: Vec<Record>, cloud: CloudHistory) -> Vec<HistoryEntry> {
     entries.extend(cloud.scalings.into_iter().filter(|entry| !is_recorded(entry)).map(HistoryEntry::Scaling));
     entries.extend(records.into_iter().map(|record| HistoryEntry::Step(Box::new(record))));
     entries.extend(cloud.releases.into_iter().map(Box::new).map(HistoryEntry::Release));
+    for event in recording.events_without("").into_iter().filter(|event| event.level >= Level::Warning) {
+        let name = event.droplet.and_then(|id| names.get(&DropletId(id))).cloned().unwrap_or_default();
+        entries.push(HistoryEntry::Problem(event, name));
+    }
+    entries.extend(recording.last_words.into_iter().map(HistoryEntry::LastWords));
     entries.sort_by_key(HistoryEntry::at);
     entries
 }
@@ -277,6 +301,9 @@ impl HistoryEntry {
             Self::Action(action, _) => action.started_at,
             Self::Scaling(entry) => entry.at,
             Self::Release(release) => release.record.at,
+            Self::Problem(RecordedEvent { at, .. }, _) | Self::LastWords(LastWords { at, .. }) => {
+                Timestamp::from_second(*at).unwrap_or_default()
+            }
         }
     }
 
@@ -295,6 +322,13 @@ impl HistoryEntry {
                 "droplet": action.droplet,
                 "droplet_name": name,
                 "action": action,
+            }),
+            Self::Problem(RecordedEvent { level, text, droplet, .. }, name) => {
+                json!({ "source": "recording", "at": self.at(), "droplet": droplet, "droplet_name": name, "level": level, "text": text })
+            }
+            Self::LastWords(words) => json!({
+                "source": "recording", "at": self.at(), "droplet": words.droplet, "droplet_name": words.name, "text": words.summary(),
+                "log": words.log, "cloud_init": words.cloud_init,
             }),
             Self::Scaling(entry) => json!({ "source": "log", "at": entry.at, "scaling": entry }),
             Self::Release(release) => json!({ "source": "release", "at": release.record.at, "release": release }),

@@ -28,7 +28,7 @@ pub fn command() -> clap::Command {
         .subcommands([reboot::command(), hosts::command()])
         .mut_subcommand("doctor", |it| doctor::add_flags(report::add_flag(it)))
         .mut_subcommand("info", info::add_flag)
-        .mut_subcommand("deploy", deploy::add_flag)
+        .mut_subcommand("deploy", deploy::add_flags)
         .mut_subcommand("top", add_name)
         .mut_subcommand("logs", add_name)
         .mut_subcommand("hosts", add_name)
@@ -79,7 +79,7 @@ pub struct LaterArgs {
     pub report: Option<PathBuf>,
     pub trials: doctor::Trials,
     pub only_checks_config: bool,
-    pub renews: bool,
+    pub deploy: deploy::DeployFlags,
     /// A droplet or a group.
     pub name: Option<String>,
     pub runs_unasked: bool,
@@ -97,7 +97,7 @@ pub fn parse(matches: &ArgMatches) -> Result<(Cli, LaterArgs), clap::Error> {
         name: matches.subcommand().and_then(|(_, it)| it.try_get_one::<String>(NAME).ok().flatten().cloned()),
         runs_unasked: matches.subcommand_matches("run").is_some_and(|run| run.get_flag("yes")),
         time: time(matches),
-        renews: deploy::is_renewal(matches),
+        deploy: deploy::flags(matches)?,
         reboot: reboot::args(matches).transpose()?,
         hosts: hosts::args(matches).transpose()?,
     };

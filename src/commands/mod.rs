@@ -148,7 +148,7 @@ fn dispatch(cli: &Cli, later: &LaterArgs, environment: &Environment, console: Co
         Some(CliCommand::Attach(args)) => operate(OperationKind::ATTACH, args.name.as_deref(), args.yes),
         Some(CliCommand::PowerOn(args)) => operate(OperationKind::POWER_ON, Some(&args.name), args.yes),
         Some(CliCommand::Deploy(args)) => {
-            change(&open()?, console, async |it| deploy::run(args, later.renews, it, console).await)
+            change(&open()?, console, async |it| deploy::run(args, later.deploy, it, console).await)
         }
         Some(CliCommand::Scale(args)) => {
             change(&open()?, console, async |it| scale::set_count(args, it, console).await)

@@ -95,8 +95,14 @@ pub fn read_cluster(
         "The logs that `dropscale logs` and the terminal interface show. docs/ssh.md explains it.",
     );
     let logs = logs.unwrap_or_default();
+    let records = input.read(
+        &CLUSTER,
+        flag("record").default(false),
+        "Log in to the droplets to record their programs, and the last log lines of clones that fail. docs/recording.md explains it.",
+    );
     let mut policy = read_policy(input, resolve);
     let (clone, hooks) = read_clone(input, resolve);
+    let hooks = CloneHooks { records, ..hooks };
     policy.release = read_release(input);
     let mut timing = read_timing(input);
     adapt_defaults(input, &mut timing, &mut policy);

@@ -25,6 +25,9 @@ use crate::cloud::{RecentRequests, ServerClock};
 use crate::cluster::{Droplet, DropletId, Nonce};
 use crate::scaling::{Operation, OperationState, Order, OutputRecorder, Reporter};
 
+/// The state folder of the systemd unit.
+pub(crate) const SERVICE_FOLDER: &str = "/var/lib/dropscale";
+
 /// The journal of one cluster.
 #[derive(Clone)]
 pub struct Journal {

@@ -18,12 +18,15 @@ use crate::journal::{Author, JournalWriter};
 use crate::observe::{MetricSelection, Observer};
 use crate::policy::{ForecastMode, Policy};
 use crate::program::options::Global;
+use crate::recording::{Recorder, RecordingLimits, Witness};
 use crate::scaling::Nonces;
 use crate::ssh::ConfiguredHooks;
 use crate::worker::Controller;
 
 /// How long threads may take to end after the command.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(100);
+
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A controller that uses the HTTP API.
 pub type ApiController = Controller<Client>;
@@ -38,6 +41,10 @@ pub struct Session {
     pub cloud: Arc<ConsistentCloud<Client>>,
     /// The programs that the client runs. A changed configuration has to be passed on to them.
     pub hooks: Arc<ConfiguredHooks>,
+    /// Reads the last words of failed clones.
+    pub witness: Arc<Witness>,
+    /// It is on wherever the journal is.
+    pub recorder: Option<Arc<Recorder>>,
     /// With `--dry-run`, requests are printed instead of sent.
     pub dry_run: bool,
     /// Flags to append to suggested commands, so that they reach the same cluster.
@@ -63,16 +70,34 @@ impl Session {
         let (client, token_origin) = connect(&config, config::token(flags, environment)?, flags, environment, console)?;
         let hooks = Arc::new(ConfiguredHooks::default());
         hooks.configure(&config.ssh, &of_clusters);
-        let client = Arc::new(client.with_hooks(hooks.clone()));
         let state_folder = environment.state_folder();
         let cache = |folder| RequestCache::new(folder, &config.api_url.to_string(), &config.cluster().spec);
         let request_cache = state_folder.as_deref().map(cache);
         let folder = state_folder.filter(|_| config.journal);
-        let journal_writer = folder.map(|folder| Arc::new(JournalWriter::new(&folder, author(environment))));
+        let author = author(environment);
+        let recorder = |folder| {
+            Arc::new(Recorder::new(folder, &config.api_url.to_string(), &author.run, RecordingLimits::default()))
+        };
+        let recorder = folder.as_deref().map(recorder);
+        let witness = Arc::new(Witness::new(Arc::clone(&hooks), recorder.clone()));
+        let client = Arc::new(client.with_hooks(witness.clone()));
+        let journal_writer = folder.map(|folder| Arc::new(JournalWriter::new(&folder, author)));
         let command_flags = ClusterFlags::new(global, &config);
         let dry_run = global.dry_run;
         let cloud = Arc::new(ConsistentCloud::new(Arc::clone(&client), &config.cluster().spec.timing));
-        Ok(Self { config, token_origin, client, cloud, hooks, dry_run, command_flags, journal_writer, request_cache })
+        Ok(Self {
+            config,
+            token_origin,
+            client,
+            cloud,
+            hooks,
+            witness,
+            recorder,
+            dry_run,
+            command_flags,
+            journal_writer,
+            request_cache,
+        })
     }
 
     /// The journal writer, unless the journal is off.
@@ -152,6 +177,9 @@ impl Drop for Session {
     fn drop(&mut self) {
         if let Some(writer) = &self.journal_writer {
             writer.flush();
+        }
+        if let Some(recorder) = &self.recorder {
+            recorder.flush(FLUSH_TIMEOUT);
         }
     }
 }

@@ -124,7 +124,13 @@ pub async fn run(
 fn send_notifications(clusters: &Clusters<'_>, alerts: &mut HashMap<String, Alerts>, notifier: &Notifier) {
     for cluster in clusters.running().borrow().iter() {
         let alerts = alerts.entry(cluster.name().to_owned()).or_default();
-        for notification in alerts.update(&cluster.state().clusters[0], clusters.now()) {
+        for mut notification in alerts.update(&cluster.state().clusters[0], clusters.now()) {
+            let odd = cluster.oddities.as_ref().map(|odd| odd.borrow().clone()).unwrap_or_default();
+            if !odd.is_empty() && matches!(notification.event, NotifyEvent::ServerErrors | NotifyEvent::DropletFailing)
+            {
+                notification.text =
+                    format!("{}. Odd: {}", notification.text, crate::cluster::short_list(&odd, String::clone));
+            }
             notifier.send(&notification);
         }
     }

@@ -124,6 +124,12 @@ pub fn steps(entries: &[HistoryEntry], style: Style) -> Vec<Vec<Cell>> {
         HistoryEntry::Action(action, name) => vec![action_row(action, name, style)],
         HistoryEntry::Scaling(entry) => vec![scaling_row(entry, style)],
         HistoryEntry::Release(release) => vec![release_row(release, style)],
+        HistoryEntry::Problem(event, name) => vec![recorded_row(entry.at(), ["problem", name, &event.text], style)],
+        HistoryEntry::LastWords(words) => {
+            let summary = words.summary();
+            let lines = [summary.as_str()].into_iter().chain(words.lines());
+            lines.map(|line| recorded_row(entry.at(), ["log", &words.name, line], style)).collect()
+        }
     };
     entries.iter().flat_map(rows).collect()
 }
@@ -171,6 +177,10 @@ fn step(record: &Record, style: Style) -> Vec<Cell> {
     let who = record.who.to_string();
     let (kind, name, reason) = (text(&record.kind), text(&record.droplet_name), text(&record.reason));
     vec![time(record.at), cell(kind), cell(name), (safe(&result, style), ink), cell(reason), cell(who)]
+}
+
+fn recorded_row(at: Timestamp, [what, droplet, text]: [&str; 3], style: Style) -> Vec<Cell> {
+    [time(at)].into_iter().chain([what, droplet, text, "", ""].map(|text| plain(safe(text, style)))).collect()
 }
 
 fn scaling_row(entry: &ScalingRecord, style: Style) -> Vec<Cell> {
