@@ -74,7 +74,7 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
         None => options,
     };
     let handle = interface::start(&runtime, Arc::new(client), setup);
-    interface::show(runtime, &handle, watch::channel(options).1)
+    interface::show(runtime, &handle, watch::channel(options).1, None)
 }
 
 fn address(port: u16) -> Result<ApiUrl, Failure> {

@@ -22,6 +22,7 @@ use crate::program::options::{ColorChoice, Global};
 use crate::program::session::{Session, random_nonces, shut_down};
 use crate::program::subject::Unconfigured;
 use crate::program::unfinished::unfinished;
+use crate::recording::{Recorder, record_state};
 use crate::text::add_flags;
 use crate::tui::{self, Colors, Options, Theme, ThemeError, TuiError};
 use crate::worker::{self, AccountSetup, ClusterSetup, Command, Handle, Setup};
@@ -88,7 +89,7 @@ fn watch_account(
     let command_flags = ClusterFlags::with_cluster(global, None).to_string();
     let handle = start(&runtime, Arc::clone(&account.client), setup);
     repeat_warnings(&handle, &account.config, global, environment);
-    show(runtime, &handle, watch::channel(Options { cluster, first_page, command_flags, ..options }).1)
+    show(runtime, &handle, watch::channel(Options { cluster, first_page, command_flags, ..options }).1, None)
 }
 
 fn show_clusters(
@@ -130,7 +131,7 @@ fn show_clusters(
         Ok(new.config)
     };
     runtime.spawn(follow_configuration(config.clone(), reload, handle.commands.clone(), options));
-    show(runtime, &handle, shown)
+    show(runtime, &handle, shown, session.recorder.clone())
 }
 
 /// Shows the warnings about which account is used on its page and in the selected cluster. The interface covers what was printed.
@@ -269,11 +270,19 @@ pub fn start<C: Cloud>(runtime: &Runtime, cloud: Arc<C>, setup: Setup) -> Handle
 }
 
 /// Runs the interface until the user quits, and ends the worker.
-pub fn show(runtime: Runtime, handle: &Handle, options: watch::Receiver<Options>) -> Result<Exit, Failure> {
+pub fn show(
+    runtime: Runtime,
+    handle: &Handle,
+    options: watch::Receiver<Options>,
+    recorder: Option<Arc<Recorder>>,
+) -> Result<Exit, Failure> {
+    if let Some(recorder) = &recorder {
+        runtime.spawn(record_state(Arc::clone(recorder), handle.state.clone()));
+    }
     let style = Style { ascii: options.borrow().ascii, ..Style::default() };
     let command_flags = options.borrow().command_flags.clone();
     let send_order = |cluster, order| handle.order(cluster, order);
-    let shown = tui::run_with_orders(handle.state.clone(), handle.commands.clone(), &send_order, options);
+    let shown = tui::run_with_orders(handle.state.clone(), handle.commands.clone(), &send_order, options, recorder);
     let state = handle.state.clone();
     let before = Arc::clone(&state.borrow());
     runtime.block_on(handle.stop(STOP_TIMEOUT));

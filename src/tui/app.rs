@@ -6,6 +6,7 @@ mod effects;
 mod input;
 mod keys;
 mod live;
+mod past;
 mod tabs;
 mod toasts;
 
@@ -16,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use account::AccountVisit;
 use jiff::Timestamp;
+use past::Present;
 
 use super::Options;
 use super::demo::Demo;
@@ -23,6 +25,7 @@ use super::frame::Toast;
 use super::live::Live;
 use super::live_feed::LiveRequest;
 use super::mouse::Pointer;
+use super::replay_feed::RecordedPast;
 use super::tab::Tab;
 use super::view::{Context, Settings, Targets, Task, View};
 use crate::cluster::DropletId;
@@ -39,12 +42,13 @@ struct AppShared {
     now: Timestamp,
     is_paused: bool,
     live: Option<Live>,
+    past: Option<RecordedPast>,
     targets: RefCell<Targets>,
 }
 
 impl AppShared {
     fn context<'a>(&'a self, filter: &'a str) -> Context<'a> {
-        let Self { options, state, settings, now, is_paused, live, targets } = self;
+        let Self { options, state, settings, now, is_paused, live, past, targets } = self;
         let cluster = state.cluster(settings.cluster);
         Context {
             state,
@@ -55,6 +59,7 @@ impl AppShared {
             now: *now,
             is_paused: *is_paused,
             live: live.as_ref(),
+            recorded: past.as_ref().filter(|past| past.cluster == settings.cluster),
             targets,
         }
     }
@@ -77,6 +82,8 @@ impl Page {
 pub struct App {
     shared: AppShared,
     latest: Arc<AppState>,
+    /// The live samples of the present, while recorded ones take their place.
+    present: Option<Present>,
     /// The overview or the account, then the open tab if it is another one, then its details.
     pages: Vec<Page>,
     previous_tab: Tab,
@@ -119,11 +126,13 @@ impl App {
             now,
             is_paused: false,
             live: None,
+            past: None,
             targets: RefCell::default(),
         };
         let mut app = Self {
             shared,
             latest: state,
+            present: None,
             pages: Vec::new(),
             previous_tab: Tab::default(),
             last_action: None,
@@ -242,7 +251,11 @@ impl App {
     }
 
     fn set_paused(&mut self, is_paused: bool) {
+        let was_playing = !is_paused && self.stop_playing();
         self.shared.is_paused = is_paused;
+        if was_playing && self.tab() == Tab::Live {
+            self.open_tab(Tab::Events);
+        }
         if !is_paused {
             self.show_latest();
         }

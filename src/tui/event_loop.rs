@@ -13,12 +13,14 @@ use tokio::time::sleep;
 
 use super::live_feed::{LiveFeed, LiveRequest};
 use super::log_feed::{self, LogRequest};
+use super::replay_feed::ReplayFeed;
 use super::terminal::{self, Control, TerminalSession, Tty, TuiError};
 use super::view::Task;
 use super::{App, Options, export};
 use crate::cluster::Droplet;
 use crate::findings::Level;
 use crate::logs::LogBatch;
+use crate::recording::Recorder;
 use crate::scaling::Order;
 use crate::ssh::retry_logins;
 use crate::worker::{AppState, Command};
@@ -53,7 +55,7 @@ pub fn run(
     commands: mpsc::Sender<Command>,
     options: watch::Receiver<Options>,
 ) -> Result<TuiExit, TuiError> {
-    run_with_orders(state, commands, &|_, _| false, options)
+    run_with_orders(state, commands, &|_, _| false, options, None)
 }
 
 /// Passes an operation on a cluster to the worker. Returns false if that is impossible.
@@ -65,7 +67,9 @@ pub(crate) fn run_with_orders(
     commands: mpsc::Sender<Command>,
     send_order: SendOrder<'_>,
     options: watch::Receiver<Options>,
+    recorder: Option<Arc<Recorder>>,
 ) -> Result<TuiExit, TuiError> {
+    let replay = recorder.and_then(|recorder| ReplayFeed::start(recorder, state.clone()).ok());
     let tty = Arc::new(Tty::open(options.borrow().mouse)?);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().map_err(TuiError::Terminal)?;
     let (send_control, control) = mpsc::channel(16);
@@ -74,7 +78,9 @@ pub(crate) fn run_with_orders(
     let session = TerminalSession::begin(Arc::clone(&tty))?;
     terminal::watch_hangup(Arc::clone(&tty), send_control.clone()).map_err(TuiError::Terminal)?;
     terminal::read_input(tty, send_input, send_control).map_err(TuiError::Terminal)?;
-    runtime.block_on(EventLoop::new(session, state, commands, options).run(input, control, send_order))
+    runtime.block_on(
+        EventLoop { replay, ..EventLoop::new(session, state, commands, options) }.run(input, control, send_order),
+    )
 }
 
 /// The name of a saved file, or the error.
@@ -93,6 +99,7 @@ struct EventLoop {
     saved: (mpsc::Sender<Saved>, mpsc::Receiver<Saved>),
     logs: Option<mpsc::Receiver<LogBatch>>,
     live: Option<LiveFeed>,
+    replay: Option<ReplayFeed>,
     /// Whether the shell has the terminal.
     is_suspended: bool,
     needs_redraw: bool,
@@ -117,6 +124,7 @@ impl EventLoop {
             saved: mpsc::channel(1),
             logs: None,
             live: None,
+            replay: None,
             is_suspended: false,
             needs_redraw: true,
         }
@@ -143,6 +151,9 @@ impl EventLoop {
             // Some depend on what was drawn.
             let tasks = self.app.take_tasks();
             self.run_tasks(tasks);
+            if let Some(replay) = &mut self.replay {
+                replay.request(self.app.replay_request());
+            }
             let redraw_after = self.app.redraw_after();
             tokio::select! {
                 biased;
@@ -188,6 +199,10 @@ impl EventLoop {
                 }
                 Some(Some(batches)) = OptionFuture::from(self.live.as_mut().map(LiveFeed::next)) => {
                     self.app.add_live(batches);
+                    self.needs_redraw = true;
+                }
+                Some(Some(past)) = OptionFuture::from(self.replay.as_mut().map(ReplayFeed::next)) => {
+                    self.app.set_past(past);
                     self.needs_redraw = true;
                 }
                 () = sleep(redraw_after) => self.needs_redraw = true,

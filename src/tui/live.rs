@@ -16,15 +16,34 @@ pub struct Live {
     /// The scale of charts. A character has two dots side by side.
     pub seconds_per_dot: i64,
     waiting: VecDeque<LiveBatch>,
+    /// The seconds that have samples, if they are from the recording.
+    recorded: Vec<i64>,
 }
 
 impl Default for Live {
     fn default() -> Self {
-        Self { timeline: Timeline::default(), anomalies: Vec::new(), seconds_per_dot: 1, waiting: VecDeque::new() }
+        Self {
+            timeline: Timeline::default(),
+            anomalies: Vec::new(),
+            seconds_per_dot: 1,
+            waiting: VecDeque::new(),
+            recorded: Vec::new(),
+        }
     }
 }
 
 impl Live {
+    /// Shows a second of recorded samples.
+    pub fn recorded(batches: &[LiveBatch], second: i64, cluster: &ClusterState) -> Option<Self> {
+        let mut live = Self { recorded: batches.iter().map(|batch| batch.second).collect(), ..Self::default() };
+        // With a later second, all of them are in the past.
+        let end = LiveBatch { second: batches.last()?.second + 1, updates: Vec::new() };
+        batches.iter().cloned().chain([end]).for_each(|batch| live.timeline.add(batch));
+        live.timeline.show(second);
+        live.move_by(0, cluster);
+        Some(live)
+    }
+
     pub fn receive(&mut self, batch: LiveBatch) {
         self.waiting.drain(..self.waiting.partition_point(|older| older.second < batch.second - KEPT_S));
         self.waiting.push_back(batch);
@@ -37,6 +56,13 @@ impl Live {
     /// Shows an earlier or a later second, also one that has arrived during the pause.
     pub fn move_by(&mut self, seconds: i64, cluster: &ClusterState) {
         let second = self.timeline.second.saturating_add(seconds);
+        // A recording has long gaps, which are skipped.
+        let place = if seconds > 0 {
+            self.recorded.partition_point(|it| *it < second)
+        } else {
+            self.recorded.partition_point(|it| *it <= second).saturating_sub(1)
+        };
+        let second = self.recorded.get(place).or(self.recorded.last()).copied().unwrap_or(second);
         let due = self.waiting.partition_point(|batch| batch.second <= second);
         // After a long pause, the next second that was kept is much later.
         let due = if second > self.timeline.newest() { due.max(1).min(self.waiting.len()) } else { due };

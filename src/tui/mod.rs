@@ -2,7 +2,7 @@
 //!
 //! `app` holds the open `tab` and the overlay in front of it. Each page in `pages` and each overlay in `overlays` is a `view::View` with
 //! its own state, keys and drawing. `widgets` has what they share, `theme` the colours, and `header` and `frame` the rows around a
-//! page. `event_loop` connects the app to the terminal, the worker, `log_feed` and `live_feed`, and `terminal` writes each frame at
+//! page. `event_loop` connects the app to the terminal, the worker, `log_feed`, `live_feed` and `replay_feed`, and `terminal` writes each frame at
 //! once and always restores the terminal.
 
 mod app;
@@ -23,6 +23,8 @@ mod mouse;
 mod options;
 mod overlays;
 mod pages;
+mod replay_feed;
+mod report;
 mod status;
 mod style;
 mod tab;
@@ -38,6 +40,8 @@ pub use event_loop::{TuiExit, run};
 pub use live_feed::LiveRequest;
 pub use log_feed::LogRequest;
 pub use options::Options;
+#[doc(hidden)]
+pub use replay_feed::RecordedPast;
 pub use terminal::TuiError;
 pub use theme::{Colors, Theme, ThemeError};
 pub use view::Task;

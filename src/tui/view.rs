@@ -14,6 +14,7 @@ use super::export::Records;
 use super::live::Live;
 use super::live_feed::LiveRequest;
 use super::log_feed::LogRequest;
+use super::replay_feed::RecordedPast;
 use super::tab::Tab;
 use super::{Options, Theme};
 use crate::cluster::{Droplet, DropletId, Member, Metric};
@@ -92,6 +93,16 @@ pub trait View {
         LogScope { droplet: self.droplet(), moment, ..LogScope::default() }
     }
 
+    /// The moment whose recorded programs it shows.
+    fn moment(&self, _context: &Context) -> Option<Timestamp> {
+        None
+    }
+
+    /// Its content as Markdown.
+    fn report(&self, _context: &Context) -> Option<String> {
+        None
+    }
+
     /// Receives the logs that were read for it.
     fn add_logs(&mut self, _batch: LogBatch) {}
 
@@ -128,6 +139,8 @@ pub struct Context<'a> {
     pub is_paused: bool,
     /// The live samples, while they are read.
     pub live: Option<&'a Live>,
+    /// What was recorded of the cluster.
+    pub recorded: Option<&'a RecordedPast>,
     /// What can be clicked.
     pub targets: &'a RefCell<Targets>,
 }
@@ -284,6 +297,8 @@ pub enum Effect {
     MoveLive(i64),
     /// Sets the seconds for each dot of live charts.
     ZoomLive(i64),
+    /// Opens the live page with the recorded samples of this second.
+    Play(i64),
     /// Sets the filter of the page.
     SetFilter(String),
     /// Sorts the droplets by this column, or reverses their order.

@@ -67,6 +67,10 @@ impl App {
             return self.offer_init();
         }
         if action.needs_confirmation() {
+            // The selected droplet may be gone, and another may have its name.
+            if self.present.is_some() {
+                return self.toast(Level::Info, "This is a recording. Go back to change something");
+            }
             self.unpause();
         }
         if action == KeyAction::Refresh && (self.reads_logs || self.shared.live.is_some()) {

@@ -61,7 +61,9 @@ impl App {
             KeyAction::StopLive => self.stop_live(),
             KeyAction::Copy => choose_copy(page.view.copy(&context)),
             KeyAction::Export => match page.view.export(&context) {
-                Some((name, records)) => vec![Effect::Show(Box::new(choose_export(&context, &name, records)))],
+                Some((name, records)) => {
+                    vec![Effect::Show(Box::new(choose_export(&context, &name, records, page.view.report(&context))))]
+                }
                 None => vec![Effect::Toast(Level::Info, "There is nothing to save here yet".to_owned())],
             },
             KeyAction::Ssh => vec![open_ssh(&context, page.view.droplet())],

@@ -1,6 +1,7 @@
 //! Starts and stops the live samples, and passes them to the pages.
 
 use super::App;
+use super::past::Present;
 use crate::findings::Level;
 use crate::live::LiveBatch;
 use crate::tui::live::Live;
@@ -12,6 +13,9 @@ use crate::worker::ClusterState;
 impl App {
     /// Adds the samples of some seconds.
     pub fn add_live(&mut self, batches: Vec<LiveBatch>) {
+        if let Some(Present(live)) = &mut self.present {
+            return batches.into_iter().for_each(|batch| live.iter_mut().for_each(|live| live.receive(batch.clone())));
+        }
         let is_paused = self.shared.is_paused;
         self.change_live(|live, cluster| {
             for batch in batches {
@@ -34,6 +38,7 @@ impl App {
     }
 
     pub(super) fn stop_live(&mut self) -> Vec<Effect> {
+        self.stop_playing();
         let text = if self.shared.live.take().is_some() {
             "Stopped reading live values"
         } else {
@@ -48,6 +53,7 @@ impl App {
 
     /// Forgets the samples. Only the setting allows logins before the live page is opened, and only to configured clusters.
     pub(super) fn reset_live(&mut self) {
+        self.stop_playing();
         self.shared.live = (self.shared.options.is_live && self.context().cluster.group.is_none()).then(Live::default);
         self.request_live();
     }

@@ -35,12 +35,12 @@ impl App {
         Location { tabs: level.iter().copied().filter(exists).collect(), tab, detail }
     }
 
-    fn selected_droplet(&self) -> Option<DropletId> {
+    pub(super) fn selected_droplet(&self) -> Option<DropletId> {
         self.pages.iter().rev().find_map(|page| page.view.selection())
     }
 
     /// Closes everything but the first page, which takes over the selection. Then opens this view.
-    fn replace_tab(&mut self, tab: Tab, view: Option<Box<dyn View>>) {
+    pub(super) fn replace_tab(&mut self, tab: Tab, view: Option<Box<dyn View>>) {
         if tab != self.tab() {
             self.previous_tab = self.tab();
         }
@@ -50,6 +50,9 @@ impl App {
             first.view = Box::new(Overview::new(selected));
         }
         self.pages.extend(view.map(|view| Page::new(tab, view)));
+        if tab != Tab::Live && self.stop_playing() {
+            self.show_latest();
+        }
     }
 
     pub(super) fn go_home(&mut self) {

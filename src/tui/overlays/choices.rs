@@ -61,16 +61,18 @@ fn copy(text: &str) -> Vec<Effect> {
 
 /// Lets the user choose a format for the content of a page.
 #[must_use]
-pub fn choose_export(context: &Context, name: &str, records: Records) -> List {
+pub fn choose_export(context: &Context, name: &str, records: Records, report: Option<String>) -> List {
     let is_plain = |c: char| if c.is_ascii_alphanumeric() || "-_".contains(c) { c } else { '-' };
     let name: String = format!("{}-{name}", context.cluster.spec.name).chars().map(is_plain).collect();
     let stem = format!("dropscale-{name}-{}", context.now.strftime("%Y%m%dT%H%M%SZ"));
     let json = records.clone();
     let save = |name: String, text: String| vec![Task::Save { name, text }.into()];
     let (csv_name, json_name) = (format!("{stem}.csv"), format!("{stem}.json"));
-    let entries = vec![
+    let mut entries = vec![
         ListEntry::new("CSV", csv_name.clone(), move || save(csv_name.clone(), records.csv())),
         ListEntry::new("JSON", json_name.clone(), move || save(json_name.clone(), json.json())),
     ];
+    let name = format!("{stem}.md");
+    entries.extend(report.map(|text| ListEntry::new("Report", name.clone(), move || save(name.clone(), text.clone()))));
     List::new("Save in the current folder as", entries)
 }

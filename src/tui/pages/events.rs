@@ -1,4 +1,6 @@
-//! Everything that happened, the newest first, below charts of the same time. The selected event and the cursor move together.
+//! Everything that happened, the newest first, below charts and droplets of the same time. The selected event and the cursor move together.
+
+mod recorded;
 
 use std::borrow::Cow;
 
@@ -8,17 +10,22 @@ use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Padding, Paragraph};
+use recorded::{all_events, subject};
 use serde_json::json;
 
-use crate::cluster::{Metric, ScalingRecord};
+use crate::cluster::{DropletId, Metric, ScalingRecord};
 use crate::keymap::KeyAction;
 use crate::policy::ScalingAction;
 use crate::text::{add_flags, contains_ignoring_case};
 use crate::tui::export::Records;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::overlays::{EventDetails, Filter};
+use crate::tui::report::markdown;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
-use crate::tui::widgets::{ChartSubject, Charts, RowSelection, TimeCursor, note, panel, value, wrap};
+use crate::tui::widgets::{
+    ChartSubject, Charts, RowSelection, TimeCursor, draw_lanes, draw_moment, note, panel, sample_near, value,
+    visible_lanes, wrap,
+};
 use crate::worker::{Event, EventKind};
 
 /// The page of events.
@@ -34,6 +41,9 @@ const MIN_HEIGHT: u16 = 20;
 const CHART: u16 = 6;
 
 const MIN_HEIGHT_WITH_BORDER: u16 = 7;
+
+/// From this width on, a droplet is shown beside the events.
+const WIDE: u16 = 110;
 
 const NO_EVENTS: &str = "Nothing has happened since the start";
 
@@ -82,9 +92,8 @@ fn symbol(context: &Context, event: &Event) -> (&'static str, Style) {
 
 fn matching<'a>(context: &'a Context) -> impl Iterator<Item = Cow<'a, Event>> {
     let wanted = context.filter.trim().to_lowercase();
-    context
-        .cluster
-        .all_events()
+    all_events(context)
+        .into_iter()
         .filter(move |event| wanted.is_empty() || contains_ignoring_case(&event.text(), &wanted))
 }
 
@@ -100,7 +109,7 @@ impl EventsPage {
     }
 
     fn selected<'a>(&self, context: &'a Context) -> Option<Cow<'a, Event>> {
-        context.cluster.all_events().find(|event| Some(event.id) == self.selection.id())
+        all_events(context).into_iter().find(|event| Some(event.id) == self.selection.id())
     }
 
     /// Moves the cursor, and selects the last event before it.
@@ -115,20 +124,61 @@ impl EventsPage {
         vec![Effect::SetCursor(self.selected(context).map(|event| event.at))]
     }
 
-    /// Draws what is kept when droplets are deleted: their number, and the metrics of the load balancer.
-    fn draw_charts(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+    /// Draws what DigitalOcean keeps when droplets are deleted: their number, and the metrics of the load balancer.
+    fn draw_charts(&mut self, frame: &mut Frame, area: Rect, context: &Context, has_lanes: bool) {
         let is_known = |metric: &Metric| value::series(context.cluster, *metric, None).is_some();
         let metrics = [Metric::Errors, Metric::ResponseTime, Metric::Cpu].into_iter().filter(is_known).take(2);
-        let subjects = ChartSubject::traffic(context)
-            .into_iter()
-            .chain([ChartSubject::Droplets])
-            .chain(metrics.map(ChartSubject::Metric));
-        let subjects: Vec<ChartSubject> = subjects.take((area.height / CHART).into()).collect();
+        let droplets = (!has_lanes).then_some(ChartSubject::Droplets);
+        let subjects =
+            ChartSubject::traffic(context).into_iter().chain(droplets).chain(metrics.map(ChartSubject::Metric));
+        let rows = if has_lanes { CHART - 1 } else { CHART };
+        let subjects: Vec<ChartSubject> = subjects.take((area.height / rows).into()).collect();
         let places = Layout::vertical(vec![Constraint::Fill(1); subjects.len()]).split(area);
         for (subject, place) in subjects.into_iter().zip(places.iter()) {
             let values = Charts::new(context).draw(frame, *place, subject);
             self.cursor.place(context, values);
         }
+    }
+
+    fn subject(&self, context: &Context) -> Option<(Option<DropletId>, Timestamp)> {
+        subject(context, self.selected(context).as_deref())
+    }
+
+    /// Returns the second of the recorded sample at the cursor.
+    fn recorded_second(&self, context: &Context) -> Option<i64> {
+        let (droplet, at) = self.subject(context).filter(|_| context.settings.cursor.is_some())?;
+        Some(sample_near(context.recorded?, at, droplet)?.1.second)
+    }
+
+    /// Draws all but the list of events, and returns its area.
+    fn draw_around(&mut self, frame: &mut Frame, area: Rect, context: &Context) -> Rect {
+        let lanes = context.recorded.map_or(0, |past| visible_lanes(&past.replay, context).len());
+        let moment = self.subject(context).and_then(|(droplet, at)| Some((droplet?, at)));
+        let is_stacked = moment.is_some() && area.width < WIDE;
+        let top = match area.height {
+            ..MIN_HEIGHT => 0,
+            height if is_stacked => height * 2 / 7,
+            height => height * 3 / 5,
+        };
+        let lanes = if lanes == 0 {
+            0
+        } else {
+            u16::try_from(lanes + 2).unwrap_or(u16::MAX).min(top.saturating_sub(CHART).min(top / 2).max(CHART)).min(top)
+        };
+        let charts = if top - lanes >= CHART { top - lanes } else { 0 };
+        let [charts, lanes, below] =
+            Layout::vertical([Constraint::Length(charts), Constraint::Length(lanes), Constraint::Fill(1)]).areas(area);
+        self.draw_charts(frame, charts, context, !lanes.is_empty());
+        let Some(past) = context.recorded else { return below };
+        if !lanes.is_empty() {
+            let values = draw_lanes(frame, lanes, context, past, moment.map(|(id, _)| id));
+            self.cursor.place(context, values);
+        }
+        let Some(moment) = moment else { return below };
+        let layout = if is_stacked { Layout::vertical } else { Layout::horizontal };
+        let [list, panel] = layout([Constraint::Fill(1); 2]).areas(below);
+        draw_moment(frame, panel, context, past, moment);
+        list
     }
 
     fn open_selected(&self, context: &Context) -> Vec<Effect> {
@@ -138,8 +188,9 @@ impl EventsPage {
 }
 
 impl View for EventsPage {
-    fn hints(&self, _context: &Context) -> Vec<Hint> {
-        vec![
+    fn hints(&self, context: &Context) -> Vec<Hint> {
+        let play = self.recorded_second(context).map(|_| (KeyAction::Page("live"), "live then"));
+        let usual = [
             (KeyAction::Open, "details"),
             (KeyAction::Logs, "logs"),
             (KeyAction::Left, "cursor"),
@@ -148,7 +199,8 @@ impl View for EventsPage {
             (KeyAction::Filter, "filter"),
             (KeyAction::Copy, "copy"),
             (KeyAction::Export, "save"),
-        ]
+        ];
+        play.into_iter().chain(usual).collect()
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
@@ -156,6 +208,8 @@ impl View for EventsPage {
         self.selection.update(&ids);
         match action {
             KeyAction::Open => Some(self.open_selected(context)),
+            // Without a cursor, the key opens the present.
+            KeyAction::Page("live") => self.recorded_second(context).map(|second| vec![Effect::Play(second)]),
             KeyAction::Filter => Some(vec![Effect::Show(Box::new(Filter::new(context)))]),
             KeyAction::Left | KeyAction::Right => Some(self.move_cursor(self.cursor.moved(action, context), context)),
             _ => self.selection.handle_key(action, &ids).then(|| self.follow_selection(context)),
@@ -179,6 +233,14 @@ impl View for EventsPage {
         }
     }
 
+    fn moment(&self, context: &Context) -> Option<Timestamp> {
+        self.subject(context).map(|(_, at)| at)
+    }
+
+    fn report(&self, context: &Context) -> Option<String> {
+        Some(markdown(context, all_events(context).iter().map(Cow::as_ref)))
+    }
+
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {
         self.selected(context)
             .map(|event| ("event", add_flags(&event.text(), &context.command_flags())))
@@ -197,9 +259,7 @@ impl View for EventsPage {
         let theme = context.theme();
         let events: Vec<Cow<Event>> = matching(context).collect();
         let ids: Vec<u64> = events.iter().map(|event| event.id).collect();
-        let charts = if area.height >= MIN_HEIGHT { area.height * 3 / 5 } else { 0 };
-        let [charts, area] = Layout::vertical([Constraint::Length(charts), Constraint::Fill(1)]).areas(area);
-        self.draw_charts(frame, charts, context);
+        let area = self.draw_around(frame, area, context);
         let filter = context.filter.trim();
         let title = if filter.is_empty() { "Events".to_owned() } else { format!("Events matching {filter:?}") };
         let block = panel(theme, title.bold()).title(note(Span::styled(events.len().to_string(), theme.label)));

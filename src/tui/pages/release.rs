@@ -9,9 +9,11 @@ use ratatui::widgets::{Block, Padding, Paragraph};
 
 use super::events::draw_last_events;
 use crate::cluster::{
-    Image, Member, Metric, Observation, Release, ReleaseKind, ReleaseState, Role, elapsed, format_duration, plural,
+    DropletId, Image, Member, Metric, Observation, Release, ReleaseKind, ReleaseState, Role, elapsed, format_duration,
+    plural,
 };
 use crate::keymap::{KeyAction, KeyContext};
+use crate::recording::LastWords;
 use crate::release::{
     NextStep, PastRelease, ReleaseProgress, Waiting, is_replaceable, release_batches, release_step_duration,
 };
@@ -19,7 +21,7 @@ use crate::scaling::{CloneProgress, Deployment};
 use crate::tui::format::{UNKNOWN, age, fit};
 use crate::tui::overlays::describe_snapshots;
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{ChartSubject, Charts, RunningOperation, indented, panel, rows_of, value, wrap};
+use crate::tui::widgets::{ChartSubject, Charts, RunningOperation, indented, last_lines, panel, rows_of, value, wrap};
 use crate::worker::EventKind;
 
 /// The width of the first column, of the columns for both versions, and of their panel.
@@ -243,6 +245,17 @@ impl<'a> Comparison<'a> {
         }
     }
 
+    /// Returns the last words of a clone of the new version.
+    fn last_words(&self) -> Option<&'a LastWords> {
+        let replay = &self.context.recorded?.replay;
+        let is_new = |words: &&LastWords| {
+            replay
+                .lane(DropletId(words.droplet))
+                .is_some_and(|lane| lane.droplet.version.as_ref() == Some(&self.new.name))
+        };
+        replay.last_words.iter().rfind(is_new).filter(|_| self.release.state != ReleaseState::Accepted)
+    }
+
     fn draw(&self, frame: &mut Frame, area: Rect) {
         let (theme, is_wide) = (self.context.theme(), area.width >= WIDE);
         let wrapped =
@@ -254,7 +267,12 @@ impl<'a> Comparison<'a> {
             wrapped(self.past(), (if is_wide { area.width - TABLE_WIDTH } else { area.width }).saturating_sub(4));
         let past_rows = rows_of(&past).min(area.height / 7) + 2;
         let lists = if is_wide { (rows_of(&table) + 2).max(past_rows) } else { rows_of(&table) + past_rows };
-        let events = if area.height >= MIN_HEIGHT_WITH_EVENTS { area.height / 4 } else { 0 };
+        let words = self.last_words();
+        let events = match words {
+            Some(_) => area.height.saturating_sub(rows_of(&text) + lists).min(area.height / 3 + 2),
+            None if area.height >= MIN_HEIGHT_WITH_EVENTS => area.height / 4,
+            None => 0,
+        };
         let charts = area.height.saturating_sub(rows_of(&text) + lists + events);
         let heights = [rows_of(&text), if charts >= MIN_CHART { charts } else { 0 }, lists, events];
         let [top, charts, lists, events] = Layout::vertical(heights.map(Constraint::Length)).areas(area);
@@ -273,6 +291,11 @@ impl<'a> Comparison<'a> {
         };
         frame.render_widget(Paragraph::new(table).block(block), versions);
         frame.render_widget(Paragraph::new(past).block(panel(theme, "Releases".bold())), history);
+        if let Some(words) = words {
+            let block = panel(theme, format!("Last lines of {}", words.name).bold());
+            let lines = last_lines(words, block.inner(events).height.into(), &self.context);
+            return frame.render_widget(Paragraph::new(lines).block(block), events);
+        }
         draw_last_events(frame, events, &self.context, |event| match &event.kind {
             EventKind::OperationEnded { kind, .. } | EventKind::OperationRefused { kind, .. } => kind.is_of_release(),
             _ => false,

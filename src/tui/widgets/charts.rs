@@ -92,8 +92,15 @@ impl<'a> Charts<'a> {
         let (context, chart) = (self.context, Chart::new(area, self.context));
         let (series, current) = (value::series(context.cluster, metric, member), Value::new(context, metric, member));
         let counts = self.period.counts(&context.cluster.history.serving, chart.capacity());
-        // The API forgets the metrics of deleted droplets.
-        let has_shrunk = counts.windows(2).any(|pair| pair[1].is_some() && pair[1] < pair[0]);
+        // The API forgets the metrics of deleted droplets. The recording has those that it has seen.
+        let replay = context.recorded.map(|past| &past.replay).filter(|_| member.is_none());
+        let series = replay.and_then(|replay| replay.means.get(&metric)).or(series);
+        let is_recorded =
+            |index| replay.zip(self.period.start_of(index, chart.capacity())).is_some_and(|(it, at)| it.covers(at));
+        let has_shrunk = counts
+            .windows(2)
+            .enumerate()
+            .any(|(index, pair)| pair[1].is_some() && pair[1] < pair[0] && !is_recorded(index));
         let is_partial = member.is_none() && metric.scope() == Scope::Droplet && has_shrunk;
         let note = Span::styled(if is_partial { "without deleted droplets" } else { "" }, context.theme().label);
         let heading =

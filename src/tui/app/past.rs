@@ -1,0 +1,49 @@
+//! Passes the recording to the pages, and plays its live samples.
+
+use super::App;
+use crate::findings::Level;
+use crate::tui::live::Live;
+use crate::tui::pages;
+use crate::tui::replay_feed::{RecordedPast, ReplayRequest};
+use crate::tui::tab::Tab;
+
+/// The live samples that were shown before, if any were.
+pub(super) struct Present(pub Option<Live>);
+
+impl App {
+    /// Shows a newer state of the recording.
+    #[doc(hidden)]
+    pub fn set_past(&mut self, past: RecordedPast) {
+        self.shared.past = Some(past);
+    }
+
+    pub(in crate::tui) fn replay_request(&self) -> ReplayRequest {
+        let moment = self.page().and_then(|page| page.view.moment(&self.context()));
+        let settings = &self.shared.settings;
+        ReplayRequest {
+            cluster: settings.cluster,
+            range: settings.range,
+            moment: moment.map(jiff::Timestamp::as_second),
+        }
+    }
+
+    /// Opens the live page with the recorded samples of a second. It logs in nowhere.
+    pub(super) fn play(&mut self, second: i64) {
+        let context = self.context();
+        let Some(live) = context.recorded.and_then(|past| Live::recorded(&past.live, second, context.cluster)) else {
+            return self.toast(Level::Info, "No live values were recorded then");
+        };
+        let selected = self.selected_droplet();
+        self.shared.is_paused = true;
+        self.present = Some(Present(self.shared.live.replace(live)));
+        let view = pages::open(Tab::Live, &self.context(), selected);
+        self.replace_tab(Tab::Live, view);
+    }
+
+    /// Returns true if recorded samples were shown.
+    pub(super) fn stop_playing(&mut self) -> bool {
+        let Some(Present(live)) = self.present.take() else { return false };
+        (self.shared.live, self.shared.is_paused) = (live, false);
+        true
+    }
+}

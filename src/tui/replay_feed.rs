@@ -1,0 +1,164 @@
+//! Reads the recording for the interface. It has its own thread, so that a slow disk delays nothing.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::cluster::plural;
+use crate::journal::SERVICE_FOLDER;
+use crate::live::LiveBatch;
+use crate::recording::{Playback, RecordedPeriod, Recorder, Shelf, read_live};
+use crate::worker::{AppState, PastMetrics};
+
+/// How often the files are checked for new lines.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Events go back at least this far, so that the last night is there in the morning.
+const MIN_RANGE: Duration = Duration::from_secs(24 * 3600);
+
+/// What has left the range is forgotten this often.
+const RESTART_S: i64 = 3600;
+
+/// The live samples before and after a moment that are read.
+const BEFORE_S: i64 = 600;
+const AFTER_S: i64 = 240;
+
+/// What the interface needs of the recording.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReplayRequest {
+    pub cluster: usize,
+    pub range: Duration,
+    /// The second around which live samples are wanted.
+    pub moment: Option<i64>,
+}
+
+/// What is known of a cluster's past.
+#[derive(Debug, Clone, Default)]
+pub struct RecordedPast {
+    /// The index of the cluster.
+    pub cluster: usize,
+    /// Its droplets and events.
+    pub replay: Arc<Playback>,
+    /// The live samples around the requested moment.
+    pub live: Arc<Vec<LiveBatch>>,
+    /// Why something may be missing.
+    pub problem: Option<String>,
+}
+
+/// Reads until it is dropped.
+pub struct ReplayFeed {
+    requests: mpsc::Sender<ReplayRequest>,
+    requested: Option<ReplayRequest>,
+    results: watch::Receiver<RecordedPast>,
+}
+
+impl ReplayFeed {
+    pub fn start(recorder: Arc<Recorder>, state: watch::Receiver<Arc<AppState>>) -> io::Result<Self> {
+        let ((requests, received), (sender, results)) = (mpsc::channel(), watch::channel(RecordedPast::default()));
+        let mut folders = vec![recorder.state_folder().to_owned(), SERVICE_FOLDER.into()];
+        folders.dedup();
+        let reader = PastReader {
+            recorder,
+            folders,
+            state,
+            loaded: None,
+            recording: RecordedPeriod::default(),
+            history: Arc::default(),
+            moment: None,
+        };
+        thread::Builder::new().name("replay".to_owned()).spawn(move || reader.serve(&received, &sender))?;
+        Ok(Self { requests, requested: None, results })
+    }
+
+    pub fn request(&mut self, request: ReplayRequest) {
+        if self.requested.replace(request) != Some(request) {
+            let _ = self.requests.send(request);
+        }
+    }
+
+    pub async fn next(&mut self) -> Option<RecordedPast> {
+        self.results.changed().await.ok()?;
+        Some(self.results.borrow_and_update().clone())
+    }
+}
+
+struct PastReader {
+    recorder: Arc<Recorder>,
+    folders: Vec<PathBuf>,
+    state: watch::Receiver<Arc<AppState>>,
+    /// What `recording` has: which cluster, how far back, and since which hour.
+    loaded: Option<(Shelf, Duration, i64)>,
+    recording: RecordedPeriod,
+    history: Arc<PastMetrics>,
+    moment: Option<i64>,
+}
+
+impl PastReader {
+    fn serve(mut self, requests: &mpsc::Receiver<ReplayRequest>, results: &watch::Sender<RecordedPast>) {
+        let Ok(mut request) = requests.recv() else { return };
+        loop {
+            let known = results.borrow().clone();
+            if let Some(past) = self.read(request, known) {
+                results.send_replace(past);
+            }
+            request = match requests.recv_timeout(INTERVAL) {
+                Ok(next) => requests.try_iter().last().unwrap_or(next),
+                Err(RecvTimeoutError::Timeout) => request,
+                Err(RecvTimeoutError::Disconnected) => return,
+            };
+        }
+    }
+
+    /// Returns `None` if nothing has changed.
+    fn read(&mut self, request: ReplayRequest, known: RecordedPast) -> Option<RecordedPast> {
+        let state = Arc::clone(&self.state.borrow());
+        let cluster = state.clusters.get(request.cluster)?;
+        let seen = cluster.observation.as_ref()?;
+        let (shelf, now) = (self.recorder.shelf(&cluster.spec.name, seen.account_id.as_deref()), seen.at.as_second());
+        let range = request.range.max(MIN_RANGE);
+        let is_other = self.loaded.replace((shelf, range, now / RESTART_S)) != self.loaded;
+        if is_other {
+            self.recording = RecordedPeriod::default();
+        }
+        let (has_news, problem) = self.read_files(shelf, [now - i64::try_from(range.as_secs()).ok()?, now + RESTART_S]);
+        let is_changed = is_other || has_news || !Arc::ptr_eq(&self.history, &cluster.history);
+        let has_moved = std::mem::replace(&mut self.moment, request.moment) != request.moment;
+        if !is_changed && !has_moved && problem == known.problem {
+            return None;
+        }
+        self.history = Arc::clone(&cluster.history);
+        let replay = if is_changed {
+            Arc::new(Playback::new(&self.recording, &self.history, self.recorder.run()))
+        } else {
+            known.replay
+        };
+        let read = |moment: i64| read_live(&self.folders, shelf, [moment - BEFORE_S, moment + AFTER_S]);
+        Some(RecordedPast {
+            cluster: request.cluster,
+            replay,
+            live: Arc::new(request.moment.map(read).unwrap_or_default()),
+            problem,
+        })
+    }
+
+    fn read_files(&mut self, shelf: Shelf, period: [i64; 2]) -> (bool, Option<String>) {
+        let (mut has_news, mut problem) = (false, self.recorder.problem().map(|why| format!("not recording: {why}")));
+        for (index, folder) in self.folders.iter().enumerate() {
+            match self.recording.read(folder, shelf, period) {
+                Ok(is_new) => has_news |= is_new,
+                Err(_) if index > 0 => {
+                    _ = problem.get_or_insert_with(|| "the service's recording needs sudo".to_owned())
+                }
+                Err(error) => _ = problem.get_or_insert_with(|| format!("cannot read the recording: {error}")),
+            }
+        }
+        let damaged =
+            (self.recording.damaged > 0).then(|| format!("{} skipped", plural(self.recording.damaged, "damaged line")));
+        (has_news, problem.or(damaged))
+    }
+}
