@@ -18,6 +18,7 @@ mod kill;
 mod logs;
 mod observe;
 mod policy;
+mod recording;
 mod release;
 mod released;
 mod rewritten_api;

@@ -21,6 +21,7 @@ pub mod live;
 mod logs;
 mod pages;
 mod reboot;
+mod recording;
 mod release;
 mod tabs;
 

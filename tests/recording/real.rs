@@ -1,0 +1,156 @@
+//! The real program with real `sshd`.
+
+use std::fs;
+use std::time::Duration;
+
+use dropscale::simulator::Flaw;
+use serde_json::Value;
+
+use crate::simulated_api::scenario;
+use crate::ssh::fleet::{Fleet, LATER};
+
+/// Takes the place of `awk` in the probe. All droplets are this machine, so their real programs would be the same.
+fn probe(percent: u32, program: &str) -> String {
+    format!(
+        r#"[ "$1" = -W ] && exit; n=9000; scanned=$n
+        while read -r request; do
+            n=$((n + 1)); echo "uptime $n"; echo "cpu 1 $((n * {percent})) 0 0 $((n * (100 - {percent}))) 0 0 0 0"
+            case $request in *p*) echo "program 1 $(((n - scanned) * {percent})) 798000 5 77 {program}"; echo programs 1; scanned=$n;; esac
+            echo end; case $request in *d*) echo disks;; esac
+        done"#
+    )
+}
+
+fn configure(fleet: &Fleet, old: &str, new: &str) {
+    let config = fs::read_to_string(fleet.path("config.toml"))
+        .unwrap()
+        .replace("step_poll", "drain = 0, health = '5s', step_poll");
+    fleet.write("config.toml", &config.replace(old, new));
+}
+
+fn last_words(fleet: &Fleet) -> Vec<Value> {
+    let (_, out, _) = fleet.run(&["history", "--details", "-o", "json"]);
+    out.lines()
+        .map(|line| serde_json::from_str::<Value>(line).unwrap())
+        .filter(|entry| entry["log"].is_array())
+        .collect()
+}
+
+fn remove_as_failed(fleet: &Fleet, name: &str) -> String {
+    let id = fleet.api.id(name);
+    fleet.api.world.with(|world| world.set_unhealthy(id, true));
+    let mut status = fleet.spawn(&["status", "--watch"]);
+    status.expect("unhealthy");
+    let (code, out, err) = fleet.run(&["down", name, "--yes"]);
+    assert!(code == 0 && !fleet.api.droplets().contains(&name.to_owned()), "{out}{err}");
+    out + &err
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn after_the_service_is_killed_the_interface_names_the_program_and_shows_the_last_lines() {
+    let fleet = Fleet::start(2);
+    configure(&fleet, "max = 30", "max = 3\nmin = 2\nmode = 'advise'\nrecord = true");
+    for (name, percent, program) in [("base", 20, "puma"), ("web001", 20, "puma"), ("web002", 95, "convert")] {
+        fleet.write_program(&format!("{name}/awk"), &probe(percent, program));
+    }
+    fleet.write("web002/app.log", "resizing upload 8841\n\x1b[31mERROR\x1b[0m out of memory \x1b]0;title\x07\n");
+    let mut service = fleet.spawn(&["auto", "--watch", "--every", "1s"]);
+    service.expect("web002: convert 95% CPU");
+    assert!(!remove_as_failed(&fleet, "web002").contains("out of memory"));
+    service.expect("web002 left the cluster");
+    drop(service);
+    let mut pty = fleet.in_terminal(&["--read-only"]);
+    pty.expect("web001");
+    pty.keys("e");
+    for text in ["web002: convert 95% CPU", "ERROR out of memory", "780 MB", "CPU of each droplet"] {
+        pty.expect(text);
+    }
+    let (_, history, _) = fleet.run(&["history", "--details"]);
+    assert!(
+        history.contains("resizing upload 8841") && history.contains("convert") && !history.contains('\x1b'),
+        "{history}"
+    );
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn a_rejected_release_prints_its_errors_only_if_asked() {
+    let mut account = scenario(1, 0.4);
+    account.snapshot.time = Duration::ZERO;
+    let fleet = Fleet::of(&account);
+    configure(&fleet, "max = 30", "max = 30\nrecord = true");
+    fleet.api.world.with(|world| world.add_snapshot("dead", Flaw::Dead));
+    fleet.write(&format!("{LATER}/app.log"), "starting with a secret\nKeyError: 'DATABASE_URL'\n");
+    let (code, out, err) = fleet.run(&["deploy", "dead", "--yes"]);
+    assert!(code == 1 && !format!("{out}{err}").contains("KeyError") && last_words(&fleet).len() == 1, "{out}{err}");
+    let mut pty = fleet.in_terminal(&["--read-only"]);
+    pty.expect("web001");
+    pty.keys("R");
+    pty.expect("KeyError: 'DATABASE_URL'");
+    let config = fs::read_to_string(fleet.path("config.toml")).unwrap();
+    fleet.write("config.toml", &config.replace("record = true", ""));
+    let (code, out, err) = fleet.run(&["deploy", "dead", "--yes", "--keep-logs"]);
+    assert!(code == 1 && err.contains("KeyError: 'DATABASE_URL'") && !err.contains("secret"), "{out}{err}");
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn a_hanging_login_and_endless_output_do_not_prevent_a_removal_and_a_healthy_clone_is_left_alone() {
+    let fleet = Fleet::start(4);
+    configure(&fleet, "logs.files = ['~/*.log']", "logs.command = 'yes endless'\nrecord = true");
+    fleet.write("web001/hangs", "");
+    assert_eq!(fleet.run(&["down", "web004", "--yes"]).0, 0);
+    assert_eq!(fleet.count_connections("web004"), 0);
+    remove_as_failed(&fleet, "web001");
+    remove_as_failed(&fleet, "web002");
+    let [hanging, endless] = &last_words(&fleet)[..] else { panic!("{:?}", last_words(&fleet)) };
+    assert_eq!(hanging["text"], "The last log lines of web001 cannot be read: no answer within 8s");
+    assert_eq!(endless["log"].as_array().unwrap().len(), 100);
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn the_restricted_key_gives_last_words_only_with_its_entry() {
+    let fleet = Fleet::start(3);
+    configure(&fleet, "max = 30", "record = true");
+    for (name, entry) in [("web001", ""), ("web002", " --last-words")] {
+        fleet.restrict_key(name, &format!(r#"restrict,command="/bin/sh /usr/local/bin/dropscale-dispatch{entry}" "#));
+        fleet.write_program(&format!("{name}/journalctl"), "echo from the journal");
+        remove_as_failed(&fleet, name);
+    }
+    let [without, with] = &last_words(&fleet)[..] else { panic!("{:?}", last_words(&fleet)) };
+    assert!(without["text"].as_str().unwrap().contains("the key lacks --last-words"), "{without}");
+    assert_eq!(with["log"][0], "from the journal");
+}
+
+#[test]
+#[ignore = "keeps a processor busy for two minutes"]
+fn a_real_program_runs_away_on_a_clone_that_the_service_then_replaces() {
+    let fleet = Fleet::start(2);
+    configure(&fleet, "max = 30", "max = 4\nmin = 3\nreplace_unhealthy_after = '60s'\nrecord = true");
+    for name in ["base", "web001", LATER] {
+        fleet.write_program(&format!("{name}/grep"), r#"/bin/grep "$@" | /bin/grep -v '(convert)'"#);
+    }
+    fleet.write("web002/app.log", "ERROR out of memory\n");
+    let mut service = fleet.spawn(&["auto", "--watch", "--every", "1s"]);
+    std::os::unix::fs::symlink("/bin/sh", fleet.path("convert")).unwrap();
+    let mut busy = std::process::Command::new(fleet.path("convert"))
+        .args(["-c", "while kill -0 $PPID; do :; done"])
+        .spawn()
+        .unwrap();
+    service.expect("web002: convert");
+    let id = fleet.api.id("web002");
+    fleet.api.world.with(|world| world.set_unhealthy(id, true));
+    for text in ["web002 fails", "is serving", "web002 was removed"] {
+        service.expect(text);
+    }
+    drop(service);
+    busy.kill().and_then(|()| busy.wait()).unwrap();
+    let mut pty = fleet.in_terminal(&["--read-only"]);
+    pty.expect("web001");
+    pty.keys("e");
+    pty.expect("ERROR out of memory");
+    assert!(pty.text().contains("│ convert "), "{}", pty.text());
+    println!("{}", pty.text());
+}

@@ -1,0 +1,93 @@
+//! The page of events with a recording.
+
+use std::sync::Arc;
+
+use crossterm::event::KeyCode;
+use dropscale::recording::{LastWords, LiveRecorder, Playback, read_live};
+use dropscale::tui::fixtures::{self, Fixture};
+use dropscale::tui::{RecordedPast, Task};
+
+use super::{Screen, snapshot};
+use crate::recording::cluster::{RETENTION, RecordedCluster};
+use crate::recording::{read, shelf};
+
+/// The recording has started 40 minutes ago. The last clone was lost 20 minutes ago.
+fn night(droplets: usize, size: (u16, u16)) -> Screen {
+    let (folder, now) = (tempfile::tempdir().unwrap(), fixtures::now().as_second());
+    let mut cluster = RecordedCluster::new(droplets, now - 2400, folder.path(), "service", RETENTION);
+    cluster.pass(600);
+    cluster.live = (droplets < 50).then(LiveRecorder::default);
+    let name = cluster.members.last().unwrap().droplet.name.clone();
+    let lost = cluster.lose_a_clone();
+    cluster.live = None;
+    cluster.pass(1200);
+    let mut recording = read(folder.path());
+    let log = ["resizing upload 8841 (212 MB)", "Out of memory: Killed process 811", "error: <b>connect() failed</b>"];
+    let log = log.map(|text| format!("2025-11-24T11:37:55+0000 {name} shop[811]: {text}")).into();
+    recording.last_words.push(LastWords {
+        at: now - 1325,
+        droplet: lost.0,
+        name,
+        log,
+        cloud_init: Vec::new(),
+        problem: None,
+    });
+    let state = Fixture::new(droplets - 1).build();
+    let replay = Arc::new(Playback::new(&recording, &state.clusters[0].history, ""));
+    let live = Arc::new(read_live(&[folder.path().to_owned()], shelf(), [now - 2000, now - 1200]));
+    let mut screen = Screen::with(state, fixtures::options(), size);
+    screen.app.set_past(RecordedPast { cluster: 0, replay, live, problem: None });
+    screen.keys("e");
+    screen
+}
+
+#[test]
+fn a_lost_clone_has_a_lane_its_programs_and_its_last_lines_at_every_size() {
+    for (droplets, size) in [(3, (80, 24)), (12, (120, 36)), (300, (200, 60))] {
+        let mut screen = night(droplets, size);
+        screen.expect("connect() failed");
+        snapshot(&format!("recording_{droplets}"), &screen);
+        for (width, height) in
+            (1..130).step_by(9).flat_map(|width| (1..40).step_by(3).map(move |height| (width, height)))
+        {
+            screen.resize(width, height);
+        }
+    }
+}
+
+#[test]
+fn the_live_page_plays_a_recorded_moment_without_a_login_and_returns() {
+    let mut screen = night(3, (120, 36));
+    screen.keys("/convert");
+    screen.press(KeyCode::Enter);
+    screen.press(KeyCode::Home);
+    let mut tasks = screen.keys("p");
+    snapshot("recording_played", &screen);
+    tasks.extend(screen.keys("d"));
+    screen.expect("This is a recording");
+    tasks.extend(
+        [KeyCode::Right, KeyCode::PageDown, KeyCode::PageDown, KeyCode::Home, KeyCode::End]
+            .into_iter()
+            .flat_map(|key| screen.press(key)),
+    );
+    screen.expect("CPU of each droplet");
+    assert!(!tasks.iter().any(|task| matches!(task, Task::ReadLive(_))), "{tasks:?}");
+}
+
+#[test]
+fn the_report_has_the_events_the_droplets_the_gap_and_the_last_lines() {
+    let mut screen = night(3, (120, 36));
+    screen.keys("x");
+    screen.press(KeyCode::Down);
+    screen.press(KeyCode::Down);
+    let [Task::Save { name, text }] = &screen.press(KeyCode::Enter)[..] else { panic!("{}", screen.text()) };
+    assert_eq!(name.rsplit('.').next(), Some("md"));
+    for part in [
+        "| web002: convert 71% CPU",
+        "\n| web002 | ",
+        "Nothing was recorded from",
+        "\n    2025-11-24T11:37:55+0000 web002 shop[811]: error: <b>",
+    ] {
+        assert!(text.contains(part), "{part} in {text}");
+    }
+}
