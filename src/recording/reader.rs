@@ -34,9 +34,9 @@ pub struct RecordedPeriod {
 
 impl RecordedPeriod {
     /// Adds what is new in the hours of a period. Returns true if there was anything.
-    pub fn read(&mut self, state_folder: &Path, shelf: Shelf, period: [i64; 2]) -> io::Result<bool> {
+    pub fn read(&mut self, state_folder: &Path, place: Shelf, period: [i64; 2]) -> io::Result<bool> {
         let (mut has_news, mut samples) = (false, BTreeMap::<(u64, Metric), Vec<Sample>>::new());
-        for file in files::find(state_folder, shelf, period)? {
+        for file in files::find(state_folder, place, period)? {
             let (start, run) = (self.offsets.get(&file.path).copied().unwrap_or(0), Arc::from(file.run));
             let end = read_lines(&file.path, start, |line| {
                 if !line.starts_with(LIVE) {
@@ -92,13 +92,13 @@ impl RecordedPeriod {
 
 /// Returns the live samples of a period, by second.
 #[must_use]
-pub fn read_live(state_folders: &[PathBuf], shelf: Shelf, period: [i64; 2]) -> Vec<LiveBatch> {
+pub fn read_live(state_folders: &[PathBuf], place: Shelf, period: [i64; 2]) -> Vec<LiveBatch> {
     let (mut members, mut stored) = (BTreeMap::new(), BTreeMap::<(i64, u64), StoredSample>::new());
-    for file in state_folders.iter().flat_map(|folder| files::find(folder, shelf, period).unwrap_or_default()) {
+    for file in state_folders.iter().flat_map(|folder| files::find(folder, place, period).unwrap_or_default()) {
         read_lines(&file.path, 0, |line| {
             match (line.starts_with(LIVE) || line.starts_with(DROPLET)).then(|| serde_json::from_slice(line)) {
                 Some(Ok(RecordedEntry::Droplet(droplet))) => {
-                    _ = members.insert(droplet.id, Arc::new(droplet.to_member()))
+                    members.insert(droplet.id, Arc::new(droplet.to_member()));
                 }
                 Some(Ok(RecordedEntry::Live(id, sample))) if (period[0]..=period[1]).contains(&sample.second()) => {
                     stored.entry((sample.second(), id)).or_insert(sample);

@@ -15,6 +15,7 @@ use crate::cluster::{DropletId, Outliers};
 use crate::findings::Level;
 use crate::hook::Hooks;
 use crate::live::{Anomaly, LiveBatch, LiveSource, Sampler, StoredSample, Timeline, find_anomalies};
+use crate::ssh::SshError;
 use crate::worker::{AppState, ClusterState, Event, EventKind};
 
 /// The time between two samples while nothing happens.
@@ -95,6 +96,11 @@ impl LiveRecorder {
         let mut entries = self.report_silence(&batch);
         self.timeline.add(batch);
         let has_new_anomaly = self.add_anomalies(cluster, &mut entries);
+        for (_, entry) in &entries {
+            if let RecordedEntry::Event(event) = entry {
+                tracing::warn!(cluster = cluster.spec.name, "{}", event.text);
+            }
+        }
         let new_events = &cluster.events[cluster.events.partition_point(|event| event.id < self.next_event)..];
         self.next_event = new_events.last().map_or(self.next_event, |event| event.id + 1);
         // What was skipped a moment ago is wanted now.
@@ -110,11 +116,9 @@ impl LiveRecorder {
 
     fn report_silence(&mut self, batch: &LiveBatch) -> Entries {
         let failing = || {
-            batch
-                .updates
-                .iter()
-                .filter(|it| it.member.serves())
-                .filter_map(|it| Some((&it.member.droplet, it.error.as_ref()?)))
+            batch.updates.iter().filter(|it| it.member.serves()).filter_map(|it| {
+                Some((&it.member.droplet, it.error.as_ref().filter(|error| **error != SshError::New)?))
+            })
         };
         // If a key is refused, it is refused everywhere.
         let first = failing().next().filter(|_| self.silent.is_empty());
@@ -171,6 +175,5 @@ fn matters(event: &Event) -> bool {
 }
 
 fn event(at: i64, level: Level, droplet: DropletId, text: String) -> (i64, RecordedEntry) {
-    tracing::warn!("{text}");
     (at, RecordedEntry::Event(RecordedEvent { at, level, text, droplet: Some(droplet.0), operation: None }))
 }

@@ -26,7 +26,7 @@ pub(super) type Entries = Vec<(i64, RecordedEntry)>;
 
 enum RecorderJob {
     Append {
-        shelf: Shelf,
+        place: Shelf,
         now: i64,
         entries: Entries,
     },
@@ -76,8 +76,8 @@ impl Recorder {
     }
 
     /// Never blocks.
-    pub(super) fn append(&self, shelf: Shelf, now: i64, entries: Entries) {
-        if !entries.is_empty() && self.queue().try_send(RecorderJob::Append { shelf, now, entries }).is_err() {
+    pub(super) fn append(&self, place: Shelf, now: i64, entries: Entries) {
+        if !entries.is_empty() && self.queue().try_send(RecorderJob::Append { place, now, entries }).is_err() {
             report(&self.problem, Some("the disk is too slow".to_owned()));
         }
     }
@@ -126,8 +126,8 @@ impl Appender {
     fn serve(mut self, jobs: &Receiver<RecorderJob>, problem: &SharedProblem) {
         for job in jobs {
             match job {
-                RecorderJob::Append { shelf, now, entries } => {
-                    let result = self.append(shelf, now.div_euclid(HOUR_S), &entries);
+                RecorderJob::Append { place, now, entries } => {
+                    let result = self.append(place, now.div_euclid(HOUR_S), &entries);
                     self.is_torn |= result.is_err();
                     report(
                         problem,
@@ -139,7 +139,7 @@ impl Appender {
         }
     }
 
-    fn append(&mut self, shelf: Shelf, now_hour: i64, entries: &Entries) -> io::Result<()> {
+    fn append(&mut self, place: Shelf, now_hour: i64, entries: &Entries) -> io::Result<()> {
         let mut texts = BTreeMap::<i64, Vec<u8>>::new();
         for (at, entry) in entries.iter().filter(|(at, _)| at.div_euclid(HOUR_S) > now_hour - self.retention.hours) {
             let start = || if self.is_torn { b"\n".to_vec() } else { Vec::new() };
@@ -155,7 +155,7 @@ impl Appender {
             .mode(0o600)
             .custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed());
         for (hour, text) in texts {
-            options.open(self.folder.join(files::file_name(hour, shelf, &self.run)))?.write_all(&text)?;
+            options.open(self.folder.join(files::file_name(hour, place, &self.run)))?.write_all(&text)?;
         }
         Ok(())
     }

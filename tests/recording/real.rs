@@ -128,21 +128,22 @@ fn the_restricted_key_gives_last_words_only_with_its_entry() {
 #[ignore = "keeps a processor busy for two minutes"]
 fn a_real_program_runs_away_on_a_clone_that_the_service_then_replaces() {
     let fleet = Fleet::start(2);
-    configure(&fleet, "max = 30", "max = 4\nmin = 3\nreplace_unhealthy_after = '60s'\nrecord = true");
+    configure(&fleet, "max = 30", "max = 4\nmin = 3\ntarget.cpu = 90\nreplace_unhealthy_after = '60s'\nrecord = true");
     for name in ["base", "web001", LATER] {
         fleet.write_program(&format!("{name}/grep"), r#"/bin/grep "$@" | /bin/grep -v '(convert)'"#);
     }
     fleet.write("web002/app.log", "ERROR out of memory\n");
     let mut service = fleet.spawn(&["auto", "--watch", "--every", "1s"]);
+    let id = fleet.api.id("web002");
+    fleet.api.world.with(|world| world.set_unhealthy(id, true));
+    service.expect("web002 fails");
     std::os::unix::fs::symlink("/bin/sh", fleet.path("convert")).unwrap();
     let mut busy = std::process::Command::new(fleet.path("convert"))
         .args(["-c", "while kill -0 $PPID; do :; done"])
         .spawn()
         .unwrap();
     service.expect("web002: convert");
-    let id = fleet.api.id("web002");
-    fleet.api.world.with(|world| world.set_unhealthy(id, true));
-    for text in ["web002 fails", "is serving", "web002 was removed"] {
+    for text in ["is serving", "web002 was removed"] {
         service.expect(text);
     }
     drop(service);

@@ -40,7 +40,9 @@ fn a_disk_is_odd_if_it_is_read_only_but_should_not_be() {
         ("e", "data", "rw"),
     ];
     let path = |name: &str| fleet.path(name).display().to_string();
-    mounts.iter().for_each(|(_, name, _)| std::fs::create_dir(path(name)).unwrap());
+    for (_, name, _) in mounts {
+        std::fs::create_dir(path(name)).unwrap();
+    }
     let lines = mounts.map(|(device, name, options)| format!("/dev/{device} {} ext4 {options} 0 0\n", path(name)));
     fleet.write("mounts", &lines.concat());
     fleet.write(

@@ -61,7 +61,7 @@ fn restore(event: &RecordedEvent, place: usize) -> Option<Event> {
         _ => EventKind::Finding { level: event.level, droplet, text: event.text.clone() },
     };
     // No other event has the highest bit.
-    Some(Event { id: 1 << 63 | at.as_millisecond().unsigned_abs() + place as u64, at, kind, count: 1 })
+    Some(Event { id: (1 << 63) | (at.as_millisecond().unsigned_abs() + place as u64), at, kind, count: 1 })
 }
 
 /// Returns the moment whose programs are shown, and its droplet if one is worth a panel. Without a cursor, that is the last clone
