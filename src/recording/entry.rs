@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::{Droplet, DropletId, DropletStatus, Health, Member, Role, Size};
+use crate::cluster::{Droplet, DropletId, DropletStatus, Health, Member, Role, Size, Timing, elapsed};
 use crate::findings::Level;
 use crate::live::StoredSample;
 
@@ -77,9 +77,11 @@ pub enum LaneState {
 }
 
 impl LaneState {
-    pub(super) fn of(member: &Member) -> Self {
+    pub(super) fn of(member: &Member, timing: &Timing, now: Timestamp) -> Self {
+        // The last known check of a new droplet may be from its boot.
+        let is_new = elapsed(member.droplet.created_at, now) <= timing.boot + timing.health_known();
         match member.health_now() {
-            Health::Unhealthy if !member.is_pending() => Self::Failing,
+            Health::Unhealthy if !is_new => Self::Failing,
             _ if member.serves() => Self::Serving,
             _ => Self::Outside,
         }

@@ -8,7 +8,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use cluster::{API, HOUR_S, RETENTION, RecordedCluster, time};
-use dropscale::cluster::{Metric, Sample, Series};
+use dropscale::cluster::{Health, Metric, Sample, Series};
 use dropscale::findings::Level;
 use dropscale::recording::{LaneState, LiveRecorder, Playback, RecordedPeriod, RecordingLimits, Shelf, read_live};
 use dropscale::worker::PastMetrics;
@@ -61,6 +61,15 @@ fn a_deleted_droplet_keeps_its_life_and_its_share_of_the_mean_although_its_name_
     assert_eq!((&lane.spans[..], lane.gone_by), (&spans[..], Some(time(START + 1080))));
     let is_private = |path: &PathBuf| fs::metadata(path).unwrap().permissions().mode().trailing_zeros() >= 6;
     assert!(files(folder.path()).iter().chain([&folder.path().join("recording")]).all(is_private));
+}
+
+#[test]
+fn a_check_from_the_boot_of_a_new_droplet_is_no_failure() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut cluster = RecordedCluster::new(2, START, folder.path(), "a", RETENTION);
+    (cluster.members[1].droplet.created_at, cluster.members[1].health) = (time(START), Health::Unhealthy);
+    cluster.pass(60);
+    assert!(replay(folder.path()).lanes[1].condition(time(START), time(START + 60)) < Some(LaneState::Failing));
 }
 
 #[test]
