@@ -1,0 +1,70 @@
+//! Measures the size of a recording with `record = true`, and the time to open a night of it: `cargo bench --bench recording`.
+
+#[path = "../tests/recording/cluster.rs"]
+#[expect(dead_code, clippy::unwrap_used, reason = "it belongs to the tests")]
+mod cluster;
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use cluster::{API, HOUR_S, RETENTION, RecordedCluster};
+use dropscale::findings::Level;
+use dropscale::recording::{LiveRecorder, Playback, RecordedPeriod, Shelf, read_live};
+use dropscale::worker::PastMetrics;
+
+const START: i64 = 490_000 * HOUR_S;
+const NIGHT_HOURS: i64 = 8;
+/// The night starts this long after the week.
+const NIGHT_START: i64 = START + 72 * HOUR_S;
+
+fn main() -> io::Result<()> {
+    let [week, night, large] = [tempfile::tempdir()?, tempfile::tempdir()?, tempfile::tempdir()?];
+    let (_, memory) = record(10, START, 7 * 24, week.path());
+    println!("a week of 10 droplets: {:.1} MB", megabytes(week.path())?);
+    println!("resident KiB after each day: {memory:?}");
+    let (small_time, _) = record(10, NIGHT_START, NIGHT_HOURS, night.path());
+    let (large_time, _) = record(100, NIGHT_START, NIGHT_HOURS, large.path());
+    let [in_week, alone, of_many] = [open(week.path())?, open(night.path())?, open(large.path())?];
+    println!("opening a night of the week: {:.2} × that night alone ({alone:.0?})", in_week.div_duration_f64(alone));
+    println!(
+        "ten times the droplets: {:.1} × the space, {:.1} × the time to record, {:.1} × the time to open",
+        megabytes(large.path())? / megabytes(night.path())?,
+        large_time.div_duration_f64(small_time),
+        of_many.div_duration_f64(alone),
+    );
+    Ok(())
+}
+
+/// Something happens once an hour. Returns the time, and the memory after each day.
+fn record(droplets: usize, start: i64, hours: i64, folder: &Path) -> (Duration, Vec<String>) {
+    let (started, mut memory) = (Instant::now(), Vec::new());
+    let mut cluster = RecordedCluster::new(droplets, start, folder, "bench", RETENTION);
+    cluster.live = Some(LiveRecorder::default());
+    for hour in 1..=hours {
+        cluster.pass(HOUR_S / 2);
+        cluster.report(Level::Warning, "server errors");
+        cluster.pass(HOUR_S / 2);
+        let status = (hour % 24 == 0).then(|| fs::read_to_string("/proc/self/status").unwrap_or_default());
+        memory.extend(status.and_then(|it| Some(it.split_once("VmRSS:")?.1.split_whitespace().next()?.to_owned())));
+    }
+    (started.elapsed(), memory)
+}
+
+/// Returns the best of some tries, with the live samples of one moment.
+fn open(folder: &Path) -> io::Result<Duration> {
+    let (shelf, mut best) = (Shelf::new(API, "web", None), Duration::MAX);
+    for _ in 0..20 {
+        let (started, mut recording) = (Instant::now(), RecordedPeriod::default());
+        recording.read(folder, shelf, [NIGHT_START, NIGHT_START + NIGHT_HOURS * HOUR_S - 1])?;
+        let replay = Playback::new(&recording, &PastMetrics::default(), "");
+        let live = read_live(&[folder.to_owned()], shelf, [NIGHT_START + 1200, NIGHT_START + 2040]);
+        assert!(!replay.lanes.is_empty() && !live.is_empty());
+        best = best.min(started.elapsed());
+    }
+    Ok(best)
+}
+
+fn megabytes(folder: &Path) -> io::Result<f64> {
+    fs::read_dir(folder.join("recording/v1"))?.map(|file| Ok(file?.metadata()?.len() as f64 / 1e6)).sum()
+}
