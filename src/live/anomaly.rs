@@ -27,7 +27,7 @@ pub enum Anomaly {
         ago: Duration,
     },
     /// It is full or read-only.
-    DiskTrouble(Disk),
+    DiskFull(Disk),
     InodesUsed {
         path: String,
         percent: f64,
@@ -53,7 +53,7 @@ pub enum Anomaly {
 impl Anomaly {
     /// Returns true if something has failed or is about to, instead of being slow.
     pub fn is_severe(&self) -> bool {
-        matches!(self, Self::OomKill { .. } | Self::DiskTrouble(_) | Self::InodesUsed { .. })
+        matches!(self, Self::OomKill { .. } | Self::DiskFull(_) | Self::InodesUsed { .. })
     }
 }
 
@@ -61,7 +61,7 @@ impl fmt::Display for Anomaly {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::OomKill { ago } => write!(f, "out of memory: a process was killed {} ago", format_duration(*ago)),
-            Self::DiskTrouble(disk) => f.write_str(&disk.summary()),
+            Self::DiskFull(disk) => f.write_str(&disk.summary()),
             Self::InodesUsed { path, percent } => write!(f, "{path} has used {percent:.0}% of its inodes"),
             Self::DiskFills { path, minutes_left } => write!(f, "{path} will be full in about {minutes_left:.0}m"),
             Self::Runaway { program, time, usual_percent } => {
@@ -107,7 +107,7 @@ pub fn find_anomalies(
 
 fn check_disk(disk: &Disk, full_percent: Option<f64>) -> Option<Anomaly> {
     if disk.is_read_only || disk.percent() >= full_percent? {
-        return Some(Anomaly::DiskTrouble(disk.clone()));
+        return Some(Anomaly::DiskFull(disk.clone()));
     }
     let percent = disk.inodes_percent.filter(|percent| Some(*percent) >= full_percent)?;
     Some(Anomaly::InodesUsed { path: disk.path.clone(), percent })
