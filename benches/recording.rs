@@ -10,7 +10,7 @@ use std::{fs, io};
 
 use cluster::{API, HOUR_S, RETENTION, RecordedCluster};
 use dropscale::findings::Level;
-use dropscale::recording::{LiveRecorder, Playback, RecordedPeriod, Shelf, read_live};
+use dropscale::recording::{LiveRecorder, Playback, RecordedPeriod, RecordingKey, read_live};
 use dropscale::worker::PastMetrics;
 
 const START: i64 = 490_000 * HOUR_S;
@@ -53,12 +53,12 @@ fn record(droplets: usize, start: i64, hours: i64, folder: &Path) -> (Duration, 
 
 /// Returns the best of some tries, with the live samples of one moment.
 fn open(folder: &Path) -> io::Result<Duration> {
-    let (shelf, mut best) = (Shelf::new(API, "web", None), Duration::MAX);
+    let (key, mut best) = (RecordingKey::new(API, "web", None), Duration::MAX);
     for _ in 0..20 {
         let (started, mut recording) = (Instant::now(), RecordedPeriod::default());
-        recording.read(folder, shelf, [NIGHT_START, NIGHT_START + NIGHT_HOURS * HOUR_S - 1])?;
+        recording.read(folder, key, [NIGHT_START, NIGHT_START + NIGHT_HOURS * HOUR_S - 1])?;
         let replay = Playback::new(&recording, &PastMetrics::default(), "");
-        let live = read_live(&[folder.to_owned()], shelf, [NIGHT_START + 1200, NIGHT_START + 2040]);
+        let live = read_live(&[folder.to_owned()], key, [NIGHT_START + 1200, NIGHT_START + 2040]);
         assert!(!replay.lanes.is_empty() && !live.is_empty());
         best = best.min(started.elapsed());
     }

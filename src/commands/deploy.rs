@@ -74,10 +74,10 @@ const MAX_ERROR_LINES: usize = 10;
 /// Runs the command.
 pub async fn run(args: &DeployArgs, flags: DeployFlags, session: &Session, console: Console) -> Result<Exit, Failure> {
     if flags.keep_logs {
-        session.witness.listen();
+        session.last_words.start_collecting();
     }
     let result = Box::pin(release(args, flags.renew, session, console)).await;
-    for words in session.witness.take() {
+    for words in session.last_words.take() {
         let errors: Vec<&str> = words.lines().filter(|line| Severity::of_text(line) == Severity::Error).collect();
         let lines = last(&errors, MAX_ERROR_LINES).iter().map(|line| format!("\n  {}", safe(line, console.style)));
         console.warn(&(safe(&words.summary(), console.style) + &lines.collect::<String>()));

@@ -27,7 +27,7 @@ use crate::observe::{MetricSelection, Observer};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::options::{Global, OutputFormat};
-use crate::recording::{LastWords, RecordedEvent, RecordedPeriod, Shelf};
+use crate::recording::{LastWords, RecordedEvent, RecordedPeriod, RecordingKey};
 use crate::release::PastRelease;
 
 /// The arguments of `history`.
@@ -195,11 +195,13 @@ fn read_service_journal(folder: &Path, config: Option<&Config>, console: Console
 
 /// Reads this user's recording, and that of the service if it may be read.
 fn read_recording(folder: &Path, config: &Config, account: Option<&str>) -> RecordedPeriod {
-    let (mut recording, shelf) =
-        (RecordedPeriod::default(), Shelf::new(&config.api_url.to_string(), &config.cluster().spec.name, account));
+    let (mut recording, key) = (
+        RecordedPeriod::default(),
+        RecordingKey::new(&config.api_url.to_string(), &config.cluster().spec.name, account),
+    );
     for folder in [folder, Path::new(SERVICE_FOLDER)] {
         // The journal in the same folder has reported why it cannot be read.
-        let _ = recording.read(folder, shelf, [0, i64::MAX]);
+        let _ = recording.read(folder, key, [0, i64::MAX]);
     }
     recording
 }

@@ -128,7 +128,7 @@ fn other_meaning(text: &str, moment: Moment) -> Option<String> {
             parse_time_of_day(&clock).filter(|_| text.ends_with(|c: char| c.is_ascii_digit()))?;
             (format!("a duration of {}", format_duration(time)), format!("the time of day, write \"at {clock}\""))
         }
-        // Nobody means `18:00` as a duration.
+        // `18:00` is clearly a time of day, so it needs no note.
         Moment::TimeOfDay(time) if text.matches(':').count() == 2 || text.len() == 4 && text.contains(':') => {
             let duration = format_duration(time.duration_since(Time::midnight()).unsigned_abs());
             ("a time of day".to_owned(), format!("a duration, write {}", duration.replace(' ', "")))

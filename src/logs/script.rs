@@ -46,7 +46,7 @@ pub fn last_lines(source: &LogSource) -> String {
                 join(units.iter().map(|unit| format!("--unit={unit}")))
             )
         }
-        // The file that was changed last comes last.
+        // The newest file comes last, so that its lines are the ones that are kept.
         LogSource::Files(paths) => format!(
             r#"ls -dtr -- {} | while IFS= read -r f; do case $f in {COMPRESSED}) ;; *) tail -n {LAST_LINES} -- "$f"; echo;; esac; done"#,
             paths.iter().map(|path| quote_pattern(path)).collect::<Vec<_>>().join(" ")

@@ -18,7 +18,7 @@ use crate::journal::{Author, JournalWriter};
 use crate::observe::{MetricSelection, Observer};
 use crate::policy::{ForecastMode, Policy};
 use crate::program::options::Global;
-use crate::recording::{Recorder, RecordingLimits, Witness};
+use crate::recording::{LastWordsHooks, Recorder, RecordingLimits};
 use crate::scaling::Nonces;
 use crate::ssh::ConfiguredHooks;
 use crate::worker::Controller;
@@ -42,7 +42,7 @@ pub struct Session {
     /// The programs that the client runs. A changed configuration has to be passed on to them.
     pub hooks: Arc<ConfiguredHooks>,
     /// Reads the last words of failed clones.
-    pub witness: Arc<Witness>,
+    pub last_words: Arc<LastWordsHooks>,
     /// It is on wherever the journal is.
     pub recorder: Option<Arc<Recorder>>,
     /// With `--dry-run`, requests are printed instead of sent.
@@ -79,8 +79,8 @@ impl Session {
             Arc::new(Recorder::new(folder, &config.api_url.to_string(), &author.run, RecordingLimits::default()))
         };
         let recorder = folder.as_deref().map(recorder);
-        let witness = Arc::new(Witness::new(Arc::clone(&hooks), recorder.clone()));
-        let client = Arc::new(client.with_hooks(witness.clone()));
+        let last_words = Arc::new(LastWordsHooks::new(Arc::clone(&hooks), recorder.clone()));
+        let client = Arc::new(client.with_hooks(last_words.clone()));
         let journal_writer = folder.map(|folder| Arc::new(JournalWriter::new(&folder, author)));
         let command_flags = ClusterFlags::new(global, &config);
         let dry_run = global.dry_run;
@@ -91,7 +91,7 @@ impl Session {
             client,
             cloud,
             hooks,
-            witness,
+            last_words,
             recorder,
             dry_run,
             command_flags,

@@ -14,7 +14,7 @@ use crate::live::StoredSample;
 #[serde(rename_all = "snake_case")]
 pub enum RecordedEntry {
     Droplet(RecordedDroplet),
-    Seen(Sighting),
+    Seen(RecordedRefresh),
     Metrics { droplet: u64, at: i64, values: BTreeMap<String, f64> },
     Event(RecordedEvent),
     Live(u64, StoredSample),
@@ -90,7 +90,7 @@ impl LaneState {
 
 /// All droplets of the cluster at one refresh.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Sighting {
+pub struct RecordedRefresh {
     pub at: i64,
     /// If the next one comes later than this, there is a gap.
     pub until: i64,

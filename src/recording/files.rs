@@ -28,13 +28,13 @@ impl Default for RecordingLimits {
 
 /// Tells the files of a cluster from those of others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Shelf {
+pub struct RecordingKey {
     cluster: u64,
     /// 0 if the account is unknown.
     account: u64,
 }
 
-impl Shelf {
+impl RecordingKey {
     #[must_use]
     pub fn new(api_url: &str, cluster: &str, account: Option<&str>) -> Self {
         Self { cluster: hash(&format!("{api_url} {cluster}")), account: account.map_or(0, hash) }
@@ -56,14 +56,14 @@ pub fn folder(state_folder: &Path) -> PathBuf {
 }
 
 /// `hour` counts from 1970. `run` is the random ID of the process that writes.
-pub fn file_name(hour: i64, shelf: Shelf, run: &str) -> String {
-    format!("{hour}-{:016x}-{:016x}-{run}.jsonl", shelf.cluster, shelf.account)
+pub fn file_name(hour: i64, key: RecordingKey, run: &str) -> String {
+    format!("{hour}-{:016x}-{:016x}-{run}.jsonl", key.cluster, key.account)
 }
 
 pub struct RecordedFile {
     pub path: PathBuf,
     pub hour: i64,
-    shelf: Shelf,
+    key: RecordingKey,
     pub run: String,
 }
 
@@ -74,19 +74,19 @@ fn list(folder: &Path) -> io::Result<impl Iterator<Item = RecordedFile>> {
         let mut parts = name.strip_suffix(".jsonl")?.splitn(4, '-');
         let hour = parts.next()?.parse().ok()?;
         let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
-        let shelf = Shelf { cluster: number()?, account: number()? };
-        let file = RecordedFile { path: entry.path(), hour, shelf, run: parts.next()?.to_owned() };
+        let key = RecordingKey { cluster: number()?, account: number()? };
+        let file = RecordedFile { path: entry.path(), hour, key, run: parts.next()?.to_owned() };
         entry.file_type().ok()?.is_file().then_some(file)
     };
     Ok(fs::read_dir(folder)?.flatten().filter_map(describe))
 }
 
 /// Returns the files of a cluster that concern a period, the oldest first.
-pub fn find(state_folder: &Path, shelf: Shelf, [from, to]: [i64; 2]) -> io::Result<Vec<RecordedFile>> {
+pub fn find(state_folder: &Path, key: RecordingKey, [from, to]: [i64; 2]) -> io::Result<Vec<RecordedFile>> {
     let hours = from.div_euclid(HOUR_S)..=to.div_euclid(HOUR_S);
     let mut files: Vec<RecordedFile> = match list(&folder(state_folder)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        all => all?.filter(|file| hours.contains(&file.hour) && file.shelf.matches(shelf)).collect(),
+        all => all?.filter(|file| hours.contains(&file.hour) && file.key.matches(key)).collect(),
     };
     files.sort_by(|a, b| (a.hour, &a.run).cmp(&(b.hour, &b.run)));
     Ok(files)

@@ -1,25 +1,25 @@
 //! Keeps what is known about droplets beyond their deletion. Nothing that scales reads it.
 //!
 //! `entry` is the format, `files` says where it is and for how long, and `writer` appends to it from its own thread. `watch` turns
-//! the worker's state into entries, `sampling` adds live samples, and `witness` the last words of failed clones. `reader` collects
+//! the worker's state into entries, `sampling` adds live samples, and `last_words` the logs of failed clones. `reader` collects
 //! the entries of a period, and `replay` arranges them for the screen.
 
 mod entry;
 mod files;
+mod last_words;
 mod reader;
 mod replay;
 mod sampling;
 mod watch;
-mod witness;
 mod writer;
 
 pub use entry::{LaneState, LastWords, RecordedDroplet, RecordedEvent};
-pub use files::{RecordingLimits, Shelf};
+pub use files::{RecordingKey, RecordingLimits};
+pub(crate) use last_words::LastWordsHooks;
 pub use reader::{RecordedPeriod, read_live};
 pub use replay::{Lane, Playback};
 pub use sampling::LiveRecorder;
-pub(crate) use sampling::{Oddities, record_live};
+pub(crate) use sampling::{RecentAnomalies, record_live};
 pub use watch::StateRecorder;
 pub(crate) use watch::record_state;
-pub(crate) use witness::Witness;
 pub use writer::Recorder;

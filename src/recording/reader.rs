@@ -6,8 +6,8 @@ use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::entry::{LastWords, RecordedDroplet, RecordedEntry, RecordedEvent, Sighting, time};
-use super::files::{self, Shelf};
+use super::entry::{LastWords, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, time};
+use super::files::{self, RecordingKey};
 use crate::cluster::{Metric, Sample, Series};
 use crate::live::{LiveBatch, LiveSample, LiveUpdate, StoredSample};
 
@@ -21,7 +21,7 @@ const DROPLET: &[u8] = br#"{"droplet":"#;
 #[derive(Debug, Default)]
 pub struct RecordedPeriod {
     pub droplets: BTreeMap<u64, RecordedDroplet>,
-    pub(super) sightings: BTreeMap<i64, Sighting>,
+    pub(super) refreshes: BTreeMap<i64, RecordedRefresh>,
     pub(super) metrics: BTreeMap<(u64, Metric), Series>,
     /// Each with the run that has recorded it.
     pub events: Vec<(Arc<str>, RecordedEvent)>,
@@ -34,9 +34,9 @@ pub struct RecordedPeriod {
 
 impl RecordedPeriod {
     /// Adds what is new in the hours of a period. Returns true if there was anything.
-    pub fn read(&mut self, state_folder: &Path, place: Shelf, period: [i64; 2]) -> io::Result<bool> {
+    pub fn read(&mut self, state_folder: &Path, key: RecordingKey, period: [i64; 2]) -> io::Result<bool> {
         let (mut has_news, mut samples) = (false, BTreeMap::<(u64, Metric), Vec<Sample>>::new());
-        for file in files::find(state_folder, place, period)? {
+        for file in files::find(state_folder, key, period)? {
             let (start, run) = (self.offsets.get(&file.path).copied().unwrap_or(0), Arc::from(file.run));
             let end = read_lines(&file.path, start, |line| {
                 if !line.starts_with(LIVE) {
@@ -55,7 +55,7 @@ impl RecordedPeriod {
     fn add(&mut self, line: &[u8], run: &Arc<str>, samples: &mut BTreeMap<(u64, Metric), Vec<Sample>>) {
         match serde_json::from_slice(line) {
             Ok(RecordedEntry::Droplet(droplet)) => _ = self.droplets.insert(droplet.id, droplet),
-            Ok(RecordedEntry::Seen(sighting)) => _ = self.sightings.insert(sighting.at, sighting),
+            Ok(RecordedEntry::Seen(refresh)) => _ = self.refreshes.insert(refresh.at, refresh),
             Ok(RecordedEntry::Metrics { droplet, at, values }) => {
                 for (metric, value) in values.iter().filter_map(|(key, value)| Some((Metric::from_key(key)?, *value))) {
                     samples.entry((droplet, metric)).or_default().push(Sample { at: time(at), value });
@@ -92,9 +92,9 @@ impl RecordedPeriod {
 
 /// Returns the live samples of a period, by second.
 #[must_use]
-pub fn read_live(state_folders: &[PathBuf], place: Shelf, period: [i64; 2]) -> Vec<LiveBatch> {
+pub fn read_live(state_folders: &[PathBuf], key: RecordingKey, period: [i64; 2]) -> Vec<LiveBatch> {
     let (mut members, mut stored) = (BTreeMap::new(), BTreeMap::<(i64, u64), StoredSample>::new());
-    for file in state_folders.iter().flat_map(|folder| files::find(folder, place, period).unwrap_or_default()) {
+    for file in state_folders.iter().flat_map(|folder| files::find(folder, key, period).unwrap_or_default()) {
         read_lines(&file.path, 0, |line| {
             match (line.starts_with(LIVE) || line.starts_with(DROPLET)).then(|| serde_json::from_slice(line)) {
                 Some(Ok(RecordedEntry::Droplet(droplet))) => {

@@ -77,16 +77,16 @@ fn lanes(recording: &RecordedPeriod) -> (Vec<Lane>, Vec<[Timestamp; 2]>) {
     };
     let mut lanes: BTreeMap<u64, Lane> = recording.droplets.iter().map(lane).collect();
     let (mut covered, mut present) = (Vec::<[Timestamp; 2]>::new(), BTreeSet::new());
-    let next_times = recording.sightings.keys().skip(1).copied().chain([i64::MAX]);
-    for (sighting, next) in recording.sightings.values().zip(next_times) {
-        let [start, end] = [sighting.at, sighting.until.min(next)].map(time);
+    let next_times = recording.refreshes.keys().skip(1).copied().chain([i64::MAX]);
+    for (refresh, next) in recording.refreshes.values().zip(next_times) {
+        let [start, end] = [refresh.at, refresh.until.min(next)].map(time);
         match covered.last_mut() {
             Some([_, last]) if *last == start => *last = end,
             _ => covered.push([start, end]),
         }
         let before = std::mem::take(&mut present);
         for (condition, id) in
-            sighting.droplets.iter().flat_map(|(condition, ids)| ids.iter().map(move |id| (*condition, *id)))
+            refresh.droplets.iter().flat_map(|(condition, ids)| ids.iter().map(move |id| (*condition, *id)))
         {
             let Some(lane) = lanes.get_mut(&id) else { continue };
             present.insert(id);

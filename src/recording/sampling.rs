@@ -26,15 +26,15 @@ const AROUND_S: i64 = 30;
 const SAME_ANOMALY_S: i64 = 600;
 
 /// What has been odd lately, such as `web004: convert 71% CPU for 20s`.
-pub type Oddities = watch::Receiver<Vec<String>>;
+pub type RecentAnomalies = watch::Receiver<Vec<String>>;
 
 /// Reads the only cluster of a worker whenever its configuration asks for that, until the worker ends.
 pub fn record_live(
     recorder: Arc<Recorder>,
     mut states: watch::Receiver<Arc<AppState>>,
     (source, clock, hooks): (Arc<dyn LiveSource>, Arc<dyn Clock>, Arc<dyn Hooks>),
-) -> Oddities {
-    let (oddities, receiver) = watch::channel(Vec::new());
+) -> RecentAnomalies {
+    let (anomalies, receiver) = watch::channel(Vec::new());
     tokio::spawn(async move {
         let mut reading: Option<(Sampler, LiveRecorder)> = None;
         loop {
@@ -53,14 +53,14 @@ pub fn record_live(
             };
             if !hooks.of_cluster(&cluster.spec.name).records {
                 reading = None;
-                oddities.send_replace(Vec::new());
+                anomalies.send_replace(Vec::new());
                 continue;
             }
             let start = || (Sampler::new(Arc::clone(&source), Arc::clone(&clock)), LiveRecorder::default());
             let (sampler, live) = reading.get_or_insert_with(start);
             if let Some(batch) = batch {
                 live.record(batch, cluster, &recorder);
-                oddities.send_replace(
+                anomalies.send_replace(
                     live.odd.values().map(|(_, text)| text.clone()).collect::<BTreeSet<_>>().into_iter().collect(),
                 );
             } else {
@@ -111,7 +111,7 @@ impl LiveRecorder {
         }
         self.add_samples(now, reaches_back, &mut entries);
         let account = cluster.observation.as_ref().and_then(|seen| seen.account_id.as_deref());
-        recorder.append(recorder.shelf(&cluster.spec.name, account), now, entries);
+        recorder.append(recorder.key(&cluster.spec.name, account), now, entries);
     }
 
     fn report_silence(&mut self, batch: &LiveBatch) -> Entries {

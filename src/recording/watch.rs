@@ -6,14 +6,14 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::Recorder;
-use super::entry::{LaneState, RecordedDroplet, RecordedEntry, RecordedEvent, Sighting};
+use super::entry::{LaneState, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh};
 use super::files::HOUR_S;
 use super::writer::Entries;
 use crate::cluster::{DropletId, Metric, Observation};
 use crate::worker::{AppState, ClusterState, EventKind, PastMetrics};
 
 /// A cluster that has not changed is noted this often.
-const SIGHTING_INTERVAL_S: i64 = 120;
+const REFRESH_INTERVAL_S: i64 = 120;
 
 /// Records all clusters until the worker ends.
 pub async fn record_state(recorder: Arc<Recorder>, mut states: watch::Receiver<Arc<AppState>>) {
@@ -31,7 +31,7 @@ pub async fn record_state(recorder: Arc<Recorder>, mut states: watch::Receiver<A
 /// What is recorded of one cluster already.
 #[derive(Default)]
 pub struct StateRecorder {
-    sighting: Option<Sighting>,
+    refresh: Option<RecordedRefresh>,
     history: Arc<PastMetrics>,
     /// The first and the last recorded sample of each series. A longer range of the charts adds older ones.
     samples: BTreeMap<(DropletId, Metric), [i64; 2]>,
@@ -45,7 +45,7 @@ impl StateRecorder {
     pub fn record(&mut self, cluster: &ClusterState, recorder: &Recorder) {
         let Some(seen) = cluster.observation.as_deref() else { return };
         let mut entries = Entries::new();
-        self.add_sighting(cluster, seen, &mut entries);
+        self.add_refresh(cluster, seen, &mut entries);
         if !Arc::ptr_eq(&self.history, &cluster.history) {
             self.history = Arc::clone(&cluster.history);
             self.add_metrics(seen, &mut entries);
@@ -53,7 +53,7 @@ impl StateRecorder {
         self.add_events(cluster, &mut entries);
         let now = seen.at.as_second();
         self.described = self.described.split_off(&(now.div_euclid(HOUR_S) - 1, 0));
-        recorder.append(recorder.shelf(&cluster.spec.name, seen.account_id.as_deref()), now, entries);
+        recorder.append(recorder.key(&cluster.spec.name, seen.account_id.as_deref()), now, entries);
     }
 
     fn describe(&mut self, id: DropletId, at: i64, seen: &Observation, entries: &mut Entries) {
@@ -62,22 +62,22 @@ impl StateRecorder {
         }
     }
 
-    fn add_sighting(&mut self, cluster: &ClusterState, seen: &Observation, entries: &mut Entries) {
+    fn add_refresh(&mut self, cluster: &ClusterState, seen: &Observation, entries: &mut Entries) {
         let at = seen.at.as_second();
         let mut droplets = BTreeMap::<LaneState, Vec<u64>>::new();
         for member in &seen.members {
             droplets.entry(LaneState::of(member, &cluster.spec.timing, seen.at)).or_default().push(member.droplet.id.0);
         }
-        if self.sighting.as_ref().is_some_and(|last| last.droplets == droplets && at - last.at < SIGHTING_INTERVAL_S) {
+        if self.refresh.as_ref().is_some_and(|last| last.droplets == droplets && at - last.at < REFRESH_INTERVAL_S) {
             return;
         }
         for member in &seen.members {
             self.describe(member.droplet.id, at, seen, entries);
         }
         let interval = cluster.next_refresh.map_or(0, |next| next.as_second() - at).max(30);
-        let sighting = Sighting { at, until: at + SIGHTING_INTERVAL_S + 2 * interval, droplets };
-        entries.push((at, RecordedEntry::Seen(sighting.clone())));
-        self.sighting = Some(sighting);
+        let refresh = RecordedRefresh { at, until: at + REFRESH_INTERVAL_S + 2 * interval, droplets };
+        entries.push((at, RecordedEntry::Seen(refresh.clone())));
+        self.refresh = Some(refresh);
     }
 
     fn add_metrics(&mut self, seen: &Observation, entries: &mut Entries) {

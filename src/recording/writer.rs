@@ -13,7 +13,7 @@ use std::time::Duration;
 use rustix::fs::{OFlags, statvfs};
 
 use super::entry::RecordedEntry;
-use super::files::{self, HOUR_S, RecordingLimits, Shelf};
+use super::files::{self, HOUR_S, RecordingKey, RecordingLimits};
 
 /// The batches that can wait for a slow disk.
 const QUEUE_LENGTH: usize = 256;
@@ -26,7 +26,7 @@ pub(super) type Entries = Vec<(i64, RecordedEntry)>;
 
 enum RecorderJob {
     Append {
-        place: Shelf,
+        key: RecordingKey,
         now: i64,
         entries: Entries,
     },
@@ -57,8 +57,8 @@ impl Recorder {
     }
 
     #[must_use]
-    pub fn shelf(&self, cluster: &str, account: Option<&str>) -> Shelf {
-        Shelf::new(&self.api_url, cluster, account)
+    pub fn key(&self, cluster: &str, account: Option<&str>) -> RecordingKey {
+        RecordingKey::new(&self.api_url, cluster, account)
     }
 
     pub(crate) fn state_folder(&self) -> &Path {
@@ -76,13 +76,13 @@ impl Recorder {
     }
 
     /// Never blocks.
-    pub(super) fn append(&self, place: Shelf, now: i64, entries: Entries) {
-        if !entries.is_empty() && self.queue().try_send(RecorderJob::Append { place, now, entries }).is_err() {
+    pub(super) fn append(&self, key: RecordingKey, now: i64, entries: Entries) {
+        if !entries.is_empty() && self.queue().try_send(RecorderJob::Append { key, now, entries }).is_err() {
             report(&self.problem, Some("the disk is too slow".to_owned()));
         }
     }
 
-    /// Waits until all entries are written, but no longer than this.
+    /// Waits up to `longest` for all entries to be written.
     pub fn flush(&self, longest: Duration) {
         let (done, wait) = sync_channel(1);
         if self.queue.get().is_some_and(|queue| queue.try_send(RecorderJob::Flush(done)).is_ok()) {
@@ -126,8 +126,8 @@ impl Appender {
     fn serve(mut self, jobs: &Receiver<RecorderJob>, problem: &SharedProblem) {
         for job in jobs {
             match job {
-                RecorderJob::Append { place, now, entries } => {
-                    let result = self.append(place, now.div_euclid(HOUR_S), &entries);
+                RecorderJob::Append { key, now, entries } => {
+                    let result = self.append(key, now.div_euclid(HOUR_S), &entries);
                     self.is_torn |= result.is_err();
                     report(
                         problem,
@@ -139,7 +139,7 @@ impl Appender {
         }
     }
 
-    fn append(&mut self, place: Shelf, now_hour: i64, entries: &Entries) -> io::Result<()> {
+    fn append(&mut self, key: RecordingKey, now_hour: i64, entries: &Entries) -> io::Result<()> {
         let mut texts = BTreeMap::<i64, Vec<u8>>::new();
         for (at, entry) in entries.iter().filter(|(at, _)| at.div_euclid(HOUR_S) > now_hour - self.retention.hours) {
             let start = || if self.is_torn { b"\n".to_vec() } else { Vec::new() };
@@ -155,7 +155,7 @@ impl Appender {
             .mode(0o600)
             .custom_flags((OFlags::NOFOLLOW | OFlags::NONBLOCK).bits().cast_signed());
         for (hour, text) in texts {
-            options.open(self.folder.join(files::file_name(hour, place, &self.run)))?.write_all(&text)?;
+            options.open(self.folder.join(files::file_name(hour, key, &self.run)))?.write_all(&text)?;
         }
         Ok(())
     }

@@ -15,7 +15,7 @@ use crate::program::console::Console;
 use crate::program::options::OutputFormat;
 use crate::program::session::{Session, random_nonces};
 use crate::program::unfinished::unfinished;
-use crate::recording::{Oddities, record_live, record_state};
+use crate::recording::{RecentAnomalies, record_live, record_state};
 use crate::worker::{self, AppState, ClusterSetup, ClusterState, ConnectionState, Handle, Setup};
 
 /// How long operations may take to release their locks when the service stops.
@@ -36,7 +36,7 @@ pub struct Running {
     /// Held by the HTTP request that scales this cluster.
     pub scaling: Mutex<()>,
     /// What the live samples have shown lately, with `record = true`.
-    pub oddities: Option<Oddities>,
+    pub anomalies: Option<RecentAnomalies>,
     outdated_after: Duration,
 }
 
@@ -155,7 +155,7 @@ impl<'a> Clusters<'a> {
         if self.console.format == OutputFormat::Json {
             tokio::spawn(documents::print(Arc::clone(config), handle.state.clone(), self.console));
         }
-        let oddities = session.recorder.as_ref().map(|recorder| {
+        let anomalies = session.recorder.as_ref().map(|recorder| {
             tokio::spawn(record_state(Arc::clone(recorder), handle.state.clone()));
             let sources = (
                 Arc::new(config.ssh.clone()) as _,
@@ -165,7 +165,7 @@ impl<'a> Clusters<'a> {
             record_live(Arc::clone(recorder), handle.state.clone(), sources)
         });
         let outdated_after = MIN_OUTDATED.max(every * OUTDATED_REFRESHES);
-        Arc::new(Running { config: Arc::clone(config), handle, scaling: Mutex::default(), oddities, outdated_after })
+        Arc::new(Running { config: Arc::clone(config), handle, scaling: Mutex::default(), anomalies, outdated_after })
     }
 
     /// Stops all workers. Returns a line for each operation that remains unfinished.

@@ -125,7 +125,7 @@ fn send_notifications(clusters: &Clusters<'_>, alerts: &mut HashMap<String, Aler
     for cluster in clusters.running().borrow().iter() {
         let alerts = alerts.entry(cluster.name().to_owned()).or_default();
         for mut notification in alerts.update(&cluster.state().clusters[0], clusters.now()) {
-            let odd = cluster.oddities.as_ref().map(|odd| odd.borrow().clone()).unwrap_or_default();
+            let odd = cluster.anomalies.as_ref().map(|odd| odd.borrow().clone()).unwrap_or_default();
             if !odd.is_empty() && matches!(notification.event, NotifyEvent::ServerErrors | NotifyEvent::DropletFailing)
             {
                 notification.text =

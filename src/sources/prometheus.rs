@@ -18,7 +18,6 @@ use crate::sandbox::explain_io;
 
 const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
 
-/// How Mimir, Cortex and Loki are told the tenant.
 const TENANT_HEADER: &str = "X-Scope-OrgID";
 
 /// The starts of DigitalOcean's tokens.

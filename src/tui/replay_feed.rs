@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use crate::cluster::plural;
 use crate::journal::SERVICE_FOLDER;
 use crate::live::LiveBatch;
-use crate::recording::{Playback, RecordedPeriod, Recorder, Shelf, read_live};
+use crate::recording::{Playback, RecordedPeriod, Recorder, RecordingKey, read_live};
 use crate::worker::{AppState, PastMetrics};
 
 /// How often the files are checked for new lines.
@@ -92,7 +92,7 @@ struct PastReader {
     folders: Vec<PathBuf>,
     state: watch::Receiver<Arc<AppState>>,
     /// What `recording` has: which cluster, how far back, and since which hour.
-    loaded: Option<(Shelf, Duration, i64)>,
+    loaded: Option<(RecordingKey, Duration, i64)>,
     recording: RecordedPeriod,
     history: Arc<PastMetrics>,
     moment: Option<i64>,
@@ -119,13 +119,13 @@ impl PastReader {
         let state = Arc::clone(&self.state.borrow());
         let cluster = state.clusters.get(request.cluster)?;
         let seen = cluster.observation.as_ref()?;
-        let (place, now) = (self.recorder.shelf(&cluster.spec.name, seen.account_id.as_deref()), seen.at.as_second());
+        let (key, now) = (self.recorder.key(&cluster.spec.name, seen.account_id.as_deref()), seen.at.as_second());
         let range = request.range.max(MIN_RANGE);
-        let is_other = self.loaded.replace((place, range, now / RESTART_S)) != self.loaded;
+        let is_other = self.loaded.replace((key, range, now / RESTART_S)) != self.loaded;
         if is_other {
             self.recording = RecordedPeriod::default();
         }
-        let (has_news, problem) = self.read_files(place, [now - i64::try_from(range.as_secs()).ok()?, now + RESTART_S]);
+        let (has_news, problem) = self.read_files(key, [now - i64::try_from(range.as_secs()).ok()?, now + RESTART_S]);
         let is_changed = is_other || has_news || !Arc::ptr_eq(&self.history, &cluster.history);
         let has_moved = std::mem::replace(&mut self.moment, request.moment) != request.moment;
         if !is_changed && !has_moved && problem == known.problem {
@@ -137,7 +137,7 @@ impl PastReader {
         } else {
             known.replay
         };
-        let read = |moment: i64| read_live(&self.folders, place, [moment - BEFORE_S, moment + AFTER_S]);
+        let read = |moment: i64| read_live(&self.folders, key, [moment - BEFORE_S, moment + AFTER_S]);
         Some(RecordedPast {
             cluster: request.cluster,
             replay,
@@ -146,10 +146,10 @@ impl PastReader {
         })
     }
 
-    fn read_files(&mut self, place: Shelf, period: [i64; 2]) -> (bool, Option<String>) {
+    fn read_files(&mut self, key: RecordingKey, period: [i64; 2]) -> (bool, Option<String>) {
         let (mut has_news, mut problem) = (false, self.recorder.problem().map(|why| format!("not recording: {why}")));
         for (index, folder) in self.folders.iter().enumerate() {
-            match self.recording.read(folder, place, period) {
+            match self.recording.read(folder, key, period) {
                 Ok(is_new) => has_news |= is_new,
                 Err(_) if index > 0 => {
                     problem.get_or_insert_with(|| "the service's recording needs sudo".to_owned());

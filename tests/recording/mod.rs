@@ -10,19 +10,21 @@ use std::path::{Path, PathBuf};
 use cluster::{API, HOUR_S, RETENTION, RecordedCluster, time};
 use dropscale::cluster::{Health, Metric, Sample, Series};
 use dropscale::findings::Level;
-use dropscale::recording::{LaneState, LiveRecorder, Playback, RecordedPeriod, RecordingLimits, Shelf, read_live};
+use dropscale::recording::{
+    LaneState, LiveRecorder, Playback, RecordedPeriod, RecordingKey, RecordingLimits, read_live,
+};
 use dropscale::worker::PastMetrics;
 
 const START: i64 = 490_000 * HOUR_S;
 const ALWAYS: [i64; 2] = [0, i64::MAX];
 
-pub fn shelf() -> Shelf {
-    Shelf::new(API, "web", None)
+pub fn key() -> RecordingKey {
+    RecordingKey::new(API, "web", None)
 }
 
 pub fn read(folder: &Path) -> RecordedPeriod {
     let mut recording = RecordedPeriod::default();
-    recording.read(folder, shelf(), ALWAYS).unwrap();
+    recording.read(folder, key(), ALWAYS).unwrap();
     recording
 }
 
@@ -83,7 +85,7 @@ fn two_writers_count_once_and_what_neither_saw_is_a_gap() {
     let replay = replay(folder.path());
     assert_eq!([300, HOUR_S, 2 * HOUR_S].map(|second| replay.covers(time(START + second))), [true, false, true]);
     assert_eq!((replay.events.len(), replay.lanes.len(), replay.lanes[1].gone_by), (2, 2, None));
-    for other in [Shelf::new(API, "api", None), Shelf::new("http://other", "web", None)] {
+    for other in [RecordingKey::new(API, "api", None), RecordingKey::new("http://other", "web", None)] {
         assert!(!RecordedPeriod::default().read(folder.path(), other, ALWAYS).unwrap());
     }
 }
@@ -97,7 +99,7 @@ fn every_second_is_kept_around_an_anomaly_and_few_in_between() {
     let lost = cluster.lose_a_clone();
     let event = replay(folder.path()).events.remove(0);
     assert!(event.text.starts_with("web002: convert 71% CPU") && event.droplet == Some(lost.0), "{event:?}");
-    let batches = |period| read_live(&[folder.path().to_owned()], shelf(), period);
+    let batches = |period| read_live(&[folder.path().to_owned()], key(), period);
     assert_eq!([[START, START + 1100], [event.at - 29, event.at + 30]].map(|period| batches(period).len()), [10, 60]);
     let is_whole =
         |update: &dropscale::live::LiveUpdate| update.samples[0].scan.is_some() && update.samples[0].disks.len() == 1;
@@ -141,7 +143,7 @@ fn a_line_that_is_being_written_is_read_once_it_is_whole() {
     let (bytes, mut recording) = (fs::read(&file).unwrap(), RecordedPeriod::default());
     for length in (0..bytes.len()).step_by(37).chain([bytes.len()]) {
         fs::write(&file, &bytes[..length]).unwrap();
-        recording.read(folder.path(), shelf(), ALWAYS).unwrap();
+        recording.read(folder.path(), key(), ALWAYS).unwrap();
     }
     assert_eq!((recording.damaged, Playback::new(&recording, &PastMetrics::default(), "")), (0, whole));
 }
@@ -156,7 +158,7 @@ fn damage_costs_only_its_own_lines() {
     let file = files(folder.path()).remove(0);
     let count = || {
         let live =
-            read_live(&[folder.path().to_owned()], shelf(), ALWAYS).iter().map(|it| it.updates.len()).sum::<usize>();
+            read_live(&[folder.path().to_owned()], key(), ALWAYS).iter().map(|it| it.updates.len()).sum::<usize>();
         (live, replay(folder.path()).lanes.iter().map(|lane| lane.cpu.samples().len()).sum::<usize>())
     };
     let (bytes, all, mut rng) = (fs::read(&file).unwrap(), count(), fastrand::Rng::with_seed(1));
@@ -179,7 +181,7 @@ fn the_first_version_of_the_format_is_read() {
     assert_eq!((recording.damaged, replay.lanes[1].droplet.version.as_deref()), (0, Some("web-v2")));
     assert_eq!((replay.lanes[1].gone_by, replay.lanes[1].cpu.samples().len()), (Some(time(START + 240)), 1));
     assert_eq!((replay.events[0].level, &*replay.last_words[0].log[0]), (Level::Warning, "ERROR no database"));
-    let live = read_live(&[root], shelf(), ALWAYS);
+    let live = read_live(&[root], key(), ALWAYS);
     assert!(
         format!("{:?}", live[1].updates[0].samples[0].scan).contains("\"convert\", processes: 1, cpu_percent: 71.0")
     );

@@ -9,7 +9,7 @@ use dropscale::tui::{RecordedPast, Task};
 
 use super::{Screen, snapshot};
 use crate::recording::cluster::{RETENTION, RecordedCluster};
-use crate::recording::{read, shelf};
+use crate::recording::{key, read};
 
 /// The recording has started 40 minutes ago. The last clone was lost 20 minutes ago.
 fn night(droplets: usize, size: (u16, u16)) -> Screen {
@@ -34,7 +34,7 @@ fn night(droplets: usize, size: (u16, u16)) -> Screen {
     });
     let state = Fixture::new(droplets - 1).build();
     let replay = Arc::new(Playback::new(&recording, &state.clusters[0].history, ""));
-    let live = Arc::new(read_live(&[folder.path().to_owned()], shelf(), [now - 2000, now - 1200]));
+    let live = Arc::new(read_live(&[folder.path().to_owned()], key(), [now - 2000, now - 1200]));
     let mut screen = Screen::with(state, fixtures::options(), size);
     screen.app.set_past(RecordedPast { cluster: 0, replay, live, problem: None });
     screen.keys("e");

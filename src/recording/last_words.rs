@@ -20,27 +20,27 @@ use crate::ssh::{ConfiguredHooks, Ssh};
 /// The removal waits ten seconds at most.
 const READING_TIME: Duration = Duration::from_secs(8);
 
-/// The programs of the configuration, and the reading of last words.
+/// Adds the reading of last words to the configured hooks.
 #[derive(Debug)]
-pub struct Witness {
+pub struct LastWordsHooks {
     hooks: Arc<ConfiguredHooks>,
     recorder: Option<Arc<Recorder>>,
     /// `Some` if a command wants them, whatever the configuration says.
-    heard: Arc<Mutex<Option<Vec<LastWords>>>>,
+    collected: Arc<Mutex<Option<Vec<LastWords>>>>,
 }
 
-impl Witness {
+impl LastWordsHooks {
     pub fn new(hooks: Arc<ConfiguredHooks>, recorder: Option<Arc<Recorder>>) -> Self {
-        Self { hooks, recorder, heard: Arc::default() }
+        Self { hooks, recorder, collected: Arc::default() }
     }
 
     /// Reads last words from now on, and collects them for [`Self::take`].
-    pub fn listen(&self) {
-        *lock(&self.heard) = Some(Vec::new());
+    pub fn start_collecting(&self) {
+        *lock(&self.collected) = Some(Vec::new());
     }
 
     pub fn take(&self) -> Vec<LastWords> {
-        lock(&self.heard).take().unwrap_or_default()
+        lock(&self.collected).take().unwrap_or_default()
     }
 }
 
@@ -48,14 +48,15 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Hooks for Witness {
+impl Hooks for LastWordsHooks {
     fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
         self.hooks.run(call)
     }
 
     fn of_cluster(&self, name: &str) -> CloneHooks {
         let hooks = self.hooks.of_cluster(name);
-        CloneHooks { records: hooks.records && self.recorder.is_some() || lock(&self.heard).is_some(), ..hooks }
+        let is_collecting = lock(&self.collected).is_some();
+        CloneHooks { records: is_collecting || (hooks.records && self.recorder.is_some()), ..hooks }
     }
 
     fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
@@ -65,19 +66,21 @@ impl Hooks for Witness {
     fn keep_last_words(&self, spec: &ClusterSpec, droplet: &Droplet, now: Timestamp) -> BoxFuture<'static, ()> {
         let (ssh, source, member) =
             (self.hooks.ssh(), spec.logs.clone(), Member::new(droplet.clone(), Role::Clone, false));
-        let recorder = self.recorder.as_ref().map(|recorder| (Arc::clone(recorder), recorder.shelf(&spec.name, None)));
-        let (heard, at) = (Arc::clone(&self.heard), now.as_second());
+        let recorder = self.recorder.as_ref().map(|recorder| (Arc::clone(recorder), recorder.key(&spec.name, None)));
+        let (collected, at) = (Arc::clone(&self.collected), now.as_second());
         async move {
             let (words, sample) = read(&ssh, &source, &member, at).await;
-            if let Some((recorder, shelf)) = recorder {
+            if let Some((recorder, key)) = recorder {
                 // The local clock may differ from the server's.
                 let sample =
                     sample.map(|sample| RecordedEntry::Live(words.droplet, StoredSample::of(&sample, None).at(at)));
                 let entries =
                     [RecordedEntry::Droplet(RecordedDroplet::of(&member)), RecordedEntry::LastWords(words.clone())];
-                recorder.append(shelf, at, entries.into_iter().chain(sample).map(|entry| (at, entry)).collect());
+                recorder.append(key, at, entries.into_iter().chain(sample).map(|entry| (at, entry)).collect());
             }
-            lock(&heard).iter_mut().for_each(|all| all.push(words.clone()));
+            if let Some(all) = lock(&collected).as_mut() {
+                all.push(words);
+            }
         }
         .boxed()
     }
