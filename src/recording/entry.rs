@@ -103,9 +103,9 @@ pub struct RecordedEvent {
     pub level: Level,
     pub text: String,
     pub droplet: Option<u64>,
-    /// The kind of operation that has started.
+    /// The kind of operation that has started, and its reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub operation: Option<String>,
+    pub operation: Option<(String, String)>,
 }
 
 /// What was read from a failed clone before its removal.

@@ -86,14 +86,13 @@ pub struct LiveRecorder {
     next_event: u64,
     /// When each anomaly was last found, and what was said about it.
     odd: HashMap<(DropletId, Discriminant<Anomaly>), (i64, String)>,
-    /// The droplets that cannot be read.
-    silent: Vec<DropletId>,
+    has_unreadable_droplet: bool,
 }
 
 impl LiveRecorder {
     pub fn record(&mut self, batch: LiveBatch, cluster: &ClusterState, recorder: &Recorder) {
         let now = batch.second;
-        let mut entries = self.report_silence(&batch);
+        let mut entries: Entries = self.report_unreadable(&batch).into_iter().collect();
         self.timeline.add(batch);
         let has_new_anomaly = self.add_anomalies(cluster, &mut entries);
         for (_, entry) in &entries {
@@ -114,24 +113,17 @@ impl LiveRecorder {
         recorder.append(recorder.key(&cluster.spec.name, account), now, entries);
     }
 
-    fn report_silence(&mut self, batch: &LiveBatch) -> Entries {
-        let failing = || {
-            batch.updates.iter().filter(|it| it.member.serves()).filter_map(|it| {
-                Some((&it.member.droplet, it.error.as_ref().filter(|error| **error != SshError::New)?))
-            })
-        };
-        // If a key is refused, it is refused everywhere.
-        let first = failing().next().filter(|_| self.silent.is_empty());
-        let entry = first.map(|(droplet, error)| {
-            event(
-                batch.second,
-                Level::Warning,
-                droplet.id,
-                format!("The programs of {} are not recorded: {error}", droplet.name),
-            )
-        });
-        self.silent = failing().map(|(droplet, _)| droplet.id).collect();
-        entry.into_iter().collect()
+    /// Reports only the first droplet, since a key that is refused is refused everywhere.
+    fn report_unreadable(&mut self, batch: &LiveBatch) -> Option<(i64, RecordedEntry)> {
+        let first = batch
+            .updates
+            .iter()
+            .filter(|it| it.member.serves())
+            .find_map(|it| Some((&it.member.droplet, it.error.as_ref().filter(|error| **error != SshError::New)?)));
+        let was_reported = std::mem::replace(&mut self.has_unreadable_droplet, first.is_some());
+        let (droplet, error) = first.filter(|_| !was_reported)?;
+        let text = format!("The programs of {} are not recorded: {error}", droplet.name);
+        Some(event(batch.second, Level::Warning, droplet.id, text))
     }
 
     /// Returns true if one is new.

@@ -105,7 +105,7 @@ impl StateRecorder {
         for event in &cluster.events[cluster.events.partition_point(|event| event.id < self.next_event)..] {
             self.next_event = event.id + 1;
             let operation = match &event.kind {
-                EventKind::OperationStarted { kind, .. } => Some(kind.key.to_owned()),
+                EventKind::OperationStarted { kind, reason, .. } => Some((kind.key.to_owned(), reason.clone())),
                 // These are about the process, not about the cluster.
                 EventKind::Autoscaling { .. }
                 | EventKind::AutoscalingRefused(_)

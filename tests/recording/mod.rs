@@ -181,6 +181,7 @@ fn the_first_version_of_the_format_is_read() {
     assert_eq!((recording.damaged, replay.lanes[1].droplet.version.as_deref()), (0, Some("web-v2")));
     assert_eq!((replay.lanes[1].gone_by, replay.lanes[1].cpu.samples().len()), (Some(time(START + 240)), 1));
     assert_eq!((replay.events[0].level, &*replay.last_words[0].log[0]), (Level::Warning, "ERROR no database"));
+    assert_eq!(replay.events[1].operation.as_ref().unwrap().0, "down");
     let live = read_live(&[root], key(), ALWAYS);
     assert!(
         format!("{:?}", live[1].updates[0].samples[0].scan).contains("\"convert\", processes: 1, cpu_percent: 71.0")

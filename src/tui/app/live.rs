@@ -14,7 +14,12 @@ impl App {
     /// Adds the samples of some seconds.
     pub fn add_live(&mut self, batches: Vec<LiveBatch>) {
         if let Some(Present(live)) = &mut self.present {
-            return batches.into_iter().for_each(|batch| live.iter_mut().for_each(|live| live.receive(batch.clone())));
+            if let Some(live) = live {
+                for batch in batches {
+                    live.receive(batch);
+                }
+            }
+            return;
         }
         let is_paused = self.shared.is_paused;
         self.change_live(|live, cluster| {

@@ -54,10 +54,8 @@ fn as_event(words: &LastWords) -> RecordedEvent {
 /// `place` tells the events of one second apart.
 fn restore(event: &RecordedEvent, place: usize) -> Option<Event> {
     let (at, droplet) = (Timestamp::from_second(event.at).ok()?, event.droplet.map(DropletId));
-    let kind = match event.operation.as_deref().and_then(OperationKind::find).zip(event.text.split_once(" started: ")) {
-        Some((kind, (name, reason))) if kind.name == name => {
-            EventKind::OperationStarted { kind, droplet, reason: reason.to_owned() }
-        }
+    let kind = match event.operation.as_ref().map(|(key, reason)| (OperationKind::find(key), reason)) {
+        Some((Some(kind), reason)) => EventKind::OperationStarted { kind, droplet, reason: reason.clone() },
         _ => EventKind::Finding { level: event.level, droplet, text: event.text.clone() },
     };
     // No other event has the highest bit.
