@@ -1,8 +1,7 @@
 //! What clones lack or repeat, compared with the base droplet. That can be intended, so these are notes.
 
-use super::{Diagnosis, Facts, Topic};
+use super::{Diagnosis, Facts};
 use crate::cluster::{Droplet, Tag, short_list};
-use crate::findings::Level;
 
 pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let Facts { observation, spec, .. } = facts;
@@ -19,15 +18,7 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
 /// Explains the differences, except for the tags that are covered.
 pub fn clone_differences(base: &Droplet, is_covered: impl Fn(&String) -> bool) -> Vec<Diagnosis> {
     let tags: Vec<&String> = base.tags.iter().filter(|tag| !Tag::looks_like_ours(tag) && !is_covered(tag)).collect();
-    let note = |problem: &str, consequence, solution: &str| {
-        Diagnosis::new(
-            Level::Info,
-            Topic::BaseDroplet,
-            format!("{} {problem}", base.name),
-            consequence,
-            solution.to_owned(),
-        )
-    };
+    let note = |problem: &str, consequence, solution| Diagnosis::of_base_droplet(base, problem, consequence, solution);
     let notes = [
         base.has_volumes.then(|| {
             note(

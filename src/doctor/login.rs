@@ -58,18 +58,10 @@ pub(crate) async fn check_by_login(
 }
 
 async fn survey(ssh: &Ssh, base: &Droplet) -> Vec<Diagnosis> {
-    let note = |problem: String, consequence, solution: &str| {
-        Diagnosis::new(
-            Level::Info,
-            Topic::BaseDroplet,
-            format!("{} {problem}", base.name),
-            consequence,
-            solution.to_owned(),
-        )
-    };
+    let note = |problem: &str, consequence, solution| Diagnosis::of_base_droplet(base, problem, consequence, solution);
     let result = ssh.run(base, &join_for_any_shell(&["sh", "-c", SURVEY]), LIMIT).await;
     if result.exit != Ok(0) {
-        let problem = "could not be searched for databases and cron jobs".to_owned();
+        let problem = "could not be searched for databases and cron jobs";
         return vec![note(
             problem,
             "Each clone would have its own copy of them.",
@@ -83,11 +75,15 @@ async fn survey(ssh: &Ssh, base: &Droplet) -> Vec<Diagnosis> {
     };
     let database = list("database ").map(|names| {
         let consequence = "Each clone has its own copy, and what is written to it is deleted with the clone.";
-        note(format!("runs a database ({names})"), consequence, "Unless it is only a cache, move it to another machine")
+        note(
+            &format!("runs a database ({names})"),
+            consequence,
+            "Unless it is only a cache, move it to another machine",
+        )
     });
     let cron = list("cron ").map(|tables| {
         let solution = "Move the jobs that must run once to another machine, or let them check the host name";
-        note(format!("has cron jobs ({tables})"), "Each clone runs them, too.", solution)
+        note(&format!("has cron jobs ({tables})"), "Each clone runs them, too.", solution)
     });
     database.into_iter().chain(cron).collect()
 }

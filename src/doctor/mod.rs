@@ -31,7 +31,7 @@ pub(crate) use login::check_by_login;
 use serde::Serialize;
 pub use token::{MissingScopes, SCOPES};
 
-use crate::cluster::DropletId;
+use crate::cluster::{Droplet, DropletId};
 use crate::findings::Level;
 
 /// What a problem is about.
@@ -103,6 +103,11 @@ impl Diagnosis {
             ),
         };
         Self::new(level, Topic::Configuration, problem, consequence, solution.to_owned())
+    }
+
+    /// A note about the base droplet. `problem` follows its name.
+    fn of_base_droplet(base: &Droplet, problem: &str, consequence: &str, solution: &str) -> Self {
+        Self::new(Level::Info, Topic::BaseDroplet, format!("{} {problem}", base.name), consequence, solution.to_owned())
     }
 
     fn new(level: Level, about: Topic, problem: String, consequence: &str, solution: String) -> Self {
