@@ -125,10 +125,14 @@ fn the_restricted_key_gives_last_words_only_with_its_entry() {
 }
 
 #[test]
-#[ignore = "keeps a processor busy for two minutes"]
+#[ignore = "keeps a processor busy for a quarter of a minute"]
 fn a_real_program_runs_away_on_a_clone_that_the_service_then_replaces() {
     let fleet = Fleet::start(2);
-    configure(&fleet, "max = 30", "max = 4\nmin = 3\ntarget.cpu = 90\nreplace_unhealthy_after = '60s'\nrecord = true");
+    configure(
+        &fleet,
+        "max = 30",
+        "max = 4\nmin = 3\ntarget.cpu = 90\nscaling_interval = '10s'\nreplace_unhealthy_after = '60s'\nrecord = true",
+    );
     for name in ["base", "web001", LATER] {
         fleet.write_program(&format!("{name}/grep"), r#"/bin/grep "$@" | /bin/grep -v '(convert)'"#);
     }
@@ -152,6 +156,5 @@ fn a_real_program_runs_away_on_a_clone_that_the_service_then_replaces() {
     pty.expect("web001");
     pty.keys("e");
     pty.expect("ERROR out of memory");
-    assert!(pty.text().contains("│ convert "), "{}", pty.text());
-    println!("{}", pty.text());
+    pty.expect("│ convert ");
 }
