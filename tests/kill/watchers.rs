@@ -1,21 +1,20 @@
-//! Two programs watch one cluster through bursts of load, twenty times as fast as usual: half a minute stands for ten
-//! minutes. Nothing is killed and nothing fails, so every operation must hold the lock, and there is never more than one.
+//! Two programs watch one cluster, twenty times as fast as usual. The load rises until they add a clone, and falls until they
+//! remove one. Nothing is killed and nothing fails, so every operation must hold the lock, and there is never more than one.
 
 use std::fmt;
 use std::path::Path;
 use std::process::{Child, Stdio};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use dropscale::simulator::{ApiFault, Call, Scenario, SharedWorld, World};
+use dropscale::simulator::{ApiFault, Scenario, SharedWorld, World};
 
 use super::harness::{Version, program};
 use super::settled::unsettled_droplets;
 use super::{always, cases};
 use crate::simulated_api::{Api, SkippingClock};
 
-const SCENARIO: &str = "description = \"bursts\"
+const SCENARIO: &str = "description = \"two watchers\"
 history = \"30s\"
 limits = { hour = 0, minute = 0 }
 cluster = { clones = 1 }
@@ -26,7 +25,6 @@ latency = { min = \"2ms\", max = \"40ms\" }
 others = { droplets = 3 }
 [workload]
 base = 12.0
-bursts = { every = \"10s\", length = \"5s\", factor = 12.0 }
 ";
 
 const CONFIG: &str = "[clusters.web]
@@ -54,29 +52,17 @@ const BOUNDS: (usize, usize) = (1, 4);
 
 const LOCK_EXPIRY: Duration = Duration::from_secs(6 * 60);
 
+/// Each factor of the load lasts until a request with this method reaches the droplets.
+const PHASES: [(f64, &str); 2] = [(12.0, "POST"), (1.0, "DELETE")];
+
+/// A phase takes ten seconds on an idle machine.
+const PHASE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+
 struct Seed(u64);
 
 impl fmt::Display for Seed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "two watchers, seed {}", self.0)
-    }
-}
-
-/// What was requested in all runs.
-#[derive(Default)]
-struct Totals {
-    locks: AtomicUsize,
-    created: AtomicUsize,
-    deleted: AtomicUsize,
-}
-
-impl Totals {
-    fn add(&self, log: &[Call]) {
-        let count = |method, path: &str| log.iter().filter(|c| c.method == method && c.path.starts_with(path)).count();
-        self.locks.fetch_add(count("POST", "/v2/tags/dropscale:claim:"), Ordering::Relaxed);
-        let creates = log.iter().filter(|call| call.method == "POST" && call.path == "/v2/droplets").count();
-        self.created.fetch_add(creates, Ordering::Relaxed);
-        self.deleted.fetch_add(count("DELETE", "/v2/droplets/"), Ordering::Relaxed);
     }
 }
 
@@ -92,37 +78,44 @@ fn stop(mut child: Child) -> Result<(), String> {
     if status.success() { Ok(()) } else { Err(format!("it ended with {status}")) }
 }
 
-fn watch(seed: u64, seconds: i64, totals: &Totals) -> Result<(), String> {
-    let mut scenario = Scenario::parse(SCENARIO, "bursts").unwrap();
+/// Returns the methods of the requests that create or delete a droplet.
+fn creates_and_deletes(world: &mut World) -> mpsc::Receiver<String> {
+    let (sender, methods) = mpsc::channel();
+    world.inject(move |call| {
+        let is_create = call.method == "POST" && call.path == "/v2/droplets";
+        if is_create || (call.method == "DELETE" && call.path.starts_with("/v2/droplets/")) {
+            let _ = sender.send(call.method.to_string());
+        }
+        ApiFault::None
+    });
+    methods
+}
+
+/// The load waits for the watchers, so that a busy machine makes them miss nothing.
+fn vary_load(world: &SharedWorld, methods: &mpsc::Receiver<String>, phases: usize) -> Result<(), String> {
+    for (factor, awaited) in PHASES.into_iter().cycle().take(phases) {
+        world.with(|world| world.set_load_factor(factor));
+        let missing = |_| format!("no {awaited} of a droplet at {factor} times the load");
+        while methods.recv_timeout(PHASE_TIMEOUT).map_err(missing)? != awaited {}
+    }
+    Ok(())
+}
+
+fn watch(seed: u64, phases: usize) -> Result<(), String> {
+    let mut scenario = Scenario::parse(SCENARIO, "two watchers").unwrap();
     scenario.consistency.lag = Duration::from_millis(if seed.is_multiple_of(4) { 300 } else { 0 });
     let clock = SkippingClock::late_by(Duration::ZERO);
     let world = SharedWorld::new(&scenario, seed, clock.clone()).unwrap();
-    let (time_is_up, end) = mpsc::channel();
-    let checks = world.with(|world| {
-        let end_ms = world.now_ms() + seconds * 1000;
-        let mut has_created = false;
-        world.inject(move |call| {
-            // On a busy machine, the watchers can miss all bursts of that time.
-            has_created |= call.method == "POST" && call.path == "/v2/droplets";
-            if call.at_ms >= end_ms + if has_created { 0 } else { seconds * 2000 } {
-                // Only the first of these has a receiver.
-                let _ = time_is_up.send(());
-            }
-            ApiFault::None
-        });
-        always::watch(world, BOUNDS)
-    });
+    let (methods, checks) = world.with(|world| (creates_and_deletes(world), always::watch(world, BOUNDS)));
     checks.lock().unwrap().has_no_crashes = true;
     let api = Api::serve(world.clone());
     let home = tempfile::tempdir().unwrap();
     std::fs::write(home.path().join("config.toml"), CONFIG).unwrap();
     let watchers = [false, true].map(|is_second| start(home.path(), &api.url, is_second));
-    end.recv().unwrap();
+    let mut problems: Vec<String> = vary_load(&world, &methods, phases).err().into_iter().collect();
     // A watcher that is stopped may leave an operation without a lock.
     checks.lock().unwrap().has_no_crashes = false;
-    for watcher in watchers {
-        stop(watcher)?;
-    }
+    problems.extend(watchers.map(stop).into_iter().filter_map(Result::err));
     let unsettled = || {
         let clones = checks.lock().unwrap().clones();
         world.with(|world| unsettled_droplets(world, &clones))
@@ -135,9 +128,8 @@ fn watch(seed: u64, seconds: i64, totals: &Totals) -> Result<(), String> {
         // A watcher that was stopped while it requested a droplet leaves its lock until that expires.
         clock.skip(LOCK_EXPIRY);
     }
-    let mut problems = unsettled();
+    problems.extend(unsettled());
     problems.extend(checks.lock().unwrap().violations());
-    world.with(|world| totals.add(world.log()));
     if problems.is_empty() {
         return Ok(());
     }
@@ -159,23 +151,20 @@ fn journal(home: &Path) -> String {
     String::from_utf8_lossy(&history.stdout).into_owned()
 }
 
-fn watch_many(runs: u64, seconds: i64, parallel: usize) {
-    let totals = Totals::default();
+/// Every other run is stopped while it adds a clone, and the others while they remove one.
+fn watch_many(runs: u64, parallel: usize) {
     let seeds: Vec<Seed> = (1..=runs).map(Seed).collect();
-    cases::run_all("two watchers", parallel, &seeds, |seed| watch(seed.0, seconds, &totals));
-    let (created, deleted) = (totals.created.into_inner(), totals.deleted.into_inner());
-    println!("{} locks written, {created} clones created, {deleted} deleted", totals.locks.into_inner());
-    assert!(created * 2 >= seeds.len() && deleted >= 1, "too little happened: {created} created, {deleted} deleted");
+    cases::run_all("two watchers", parallel, &seeds, |seed| watch(seed.0, 2 + usize::from(seed.0 % 2 == 1)));
 }
 
 #[test]
 fn two_watchers_of_one_cluster_never_operate_at_once() {
-    watch_many(4, 20, 4);
+    watch_many(4, 4);
 }
 
 /// `cargo test --test main -- --ignored --nocapture two_hundred`
 #[test]
 #[ignore = "takes minutes"]
 fn two_watchers_never_operate_at_once_in_two_hundred_runs() {
-    watch_many(200, 30, 20);
+    watch_many(200, 20);
 }
