@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::{Droplet, DropletId, DropletStatus, Health, Member, Role, Size, Timing, elapsed};
 use crate::findings::Level;
 use crate::live::StoredSample;
+use crate::logs::LastLines;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -121,6 +122,10 @@ pub struct LastWords {
 }
 
 impl LastWords {
+    pub(crate) fn new(droplet: &Droplet, at: Timestamp, LastLines { log, cloud_init, problem }: LastLines) -> Self {
+        Self { at: at.as_second(), droplet: droplet.id.0, name: droplet.name.clone(), log, cloud_init, problem }
+    }
+
     /// Says what was kept. It quotes no line, since those can contain secrets.
     #[must_use]
     pub fn summary(&self) -> String {

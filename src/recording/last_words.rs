@@ -11,10 +11,10 @@ use tokio::time::timeout;
 use super::Recorder;
 use super::entry::{LastWords, RecordedDroplet, RecordedEntry};
 use crate::cloud::SystemClock;
-use crate::cluster::{ClusterSpec, Droplet, LogSource, Member, Outliers, Role};
+use crate::cluster::{ClusterSpec, Droplet, Member, Outliers, Role};
 use crate::hook::{CloneCall, CloneHooks, HookCall, HookEnd, HookError, Hooks};
 use crate::live::{LiveSample, Sampler, StoredSample};
-use crate::logs::{LastLines, read_last_lines};
+use crate::logs::read_last_lines;
 use crate::ssh::{ConfiguredHooks, Ssh};
 
 /// The removal waits ten seconds at most.
@@ -64,19 +64,14 @@ impl Hooks for LastWordsHooks {
     }
 
     fn keep_last_words(&self, spec: &ClusterSpec, droplet: &Droplet, now: Timestamp) -> BoxFuture<'static, ()> {
-        let (ssh, source, member) =
-            (self.hooks.ssh(), spec.logs.clone(), Member::new(droplet.clone(), Role::Clone, false));
-        let recorder = self.recorder.as_ref().map(|recorder| (Arc::clone(recorder), recorder.key(&spec.name, None)));
-        let (collected, at) = (Arc::clone(&self.collected), now.as_second());
+        let (ssh, spec, droplet) = (self.hooks.ssh(), spec.clone(), droplet.clone());
+        let (recorder, collected) = (self.recorder.clone(), Arc::clone(&self.collected));
         async move {
-            let (words, sample) = read(&ssh, &source, &member, at).await;
-            if let Some((recorder, key)) = recorder {
-                // The local clock may differ from the server's.
-                let sample =
-                    sample.map(|sample| RecordedEntry::Live(words.droplet, StoredSample::of(&sample, None).at(at)));
-                let entries =
-                    [RecordedEntry::Droplet(RecordedDroplet::of(&member)), RecordedEntry::LastWords(words.clone())];
-                recorder.append(key, at, entries.into_iter().chain(sample).map(|entry| (at, entry)).collect());
+            let lines = read_last_lines(&ssh, &droplet, &spec.logs, READING_TIME);
+            let (lines, sample) = join(lines, timeout(READING_TIME, sample(&ssh, &droplet))).await;
+            let words = LastWords::new(&droplet, now, lines);
+            if let Some(recorder) = recorder {
+                recorder.keep_last_words(&spec.name, &droplet, &words, sample.ok().flatten());
             }
             if let Some(all) = lock(&collected).as_mut() {
                 all.push(words);
@@ -86,18 +81,28 @@ impl Hooks for LastWordsHooks {
     }
 }
 
-async fn read(ssh: &Ssh, source: &LogSource, member: &Member, at: i64) -> (LastWords, Option<LiveSample>) {
-    let droplet = &member.droplet;
-    let (lines, sample) =
-        join(read_last_lines(ssh, droplet, source, READING_TIME), timeout(READING_TIME, sample(ssh, member))).await;
-    let LastLines { log, cloud_init, problem } = lines;
-    (
-        LastWords { at, droplet: droplet.id.0, name: droplet.name.clone(), log, cloud_init, problem },
-        sample.ok().flatten(),
-    )
+impl Recorder {
+    pub(crate) fn keep_last_words(
+        &self,
+        cluster: &str,
+        droplet: &Droplet,
+        words: &LastWords,
+        sample: Option<LiveSample>,
+    ) {
+        let (at, clone) = (words.at, RecordedDroplet::of(&as_member(droplet)));
+        // The local clock may differ from the server's.
+        let sample = sample.map(|sample| RecordedEntry::Live(words.droplet, StoredSample::of(&sample, None).at(at)));
+        let entries = [RecordedEntry::Droplet(clone), RecordedEntry::LastWords(words.clone())];
+        self.append(self.key(cluster, None), at, entries.into_iter().chain(sample).map(|entry| (at, entry)).collect());
+    }
 }
 
-async fn sample(ssh: &Ssh, member: &Member) -> Option<LiveSample> {
+fn as_member(droplet: &Droplet) -> Member {
+    Member::new(droplet.clone(), Role::Clone, false)
+}
+
+async fn sample(ssh: &Ssh, droplet: &Droplet) -> Option<LiveSample> {
+    let member = &as_member(droplet);
     let mut sampler = Sampler::new(Arc::new(ssh.clone()), Arc::new(SystemClock));
     sampler.set_members(
         [member],
