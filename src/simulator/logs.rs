@@ -29,6 +29,8 @@ enum Condition {
     Serving(f64),
     AnswersErrors,
     Unhealthy,
+    /// It fails while a program runs away.
+    Starved,
 }
 
 /// A program, and what it writes.
@@ -65,6 +67,15 @@ impl LogReader for SharedWorld {
     }
 }
 
+impl World {
+    /// Returns the last minute of a droplet's journal.
+    pub(crate) fn last_log_lines(&self, droplet: &cluster::Droplet) -> Vec<String> {
+        let (origin, now) = (LogOrigin::new(droplet), self.now_ms() / 1000);
+        let format = |line: &LogLine| format!("{:.0} {} {}: {}", line.at, droplet.name, line.source, line.text);
+        log_lines(self, &origin, now - 60..now).iter().map(format).collect()
+    }
+}
+
 /// Returns the lines of a droplet in these seconds since 1970.
 fn log_lines(world: &World, origin: &Arc<LogOrigin>, seconds: Range<i64>) -> Vec<LogLine> {
     let mut lines = Vec::new();
@@ -95,6 +106,8 @@ fn conditions(world: &World, id: u64, seconds: Range<i64>) -> Option<Vec<(i64, C
     let condition = |second| {
         if second == ready_at {
             Condition::Starting
+        } else if droplet.answers_errors && droplet.machine.runaway_since_s.is_some_and(|since| since < second) {
+            Condition::Starved
         } else if droplet.unhealthy && value_at(checks.as_ref(), second).is_none_or(|result| result == 0.0) {
             Condition::Unhealthy
         } else if droplet.answers_errors {
@@ -129,6 +142,11 @@ fn messages(condition: Condition, rng: &mut Rng) -> Vec<Message> {
             shop(Severity::Error, "cannot connect to the database: too many open files"),
             ("nginx", Severity::Error, "GET /health 503 2 ms".to_owned()),
         ],
+        Condition::Starved => match rng.u8(..3) {
+            0 => vec![shop(Severity::Info, "still resizing upload 8841 (212 MB)")],
+            1 => vec![shop(Severity::Error, "error: no free worker after 30s")],
+            _ => vec![response(504, 30_000.0)],
+        },
         Condition::AnswersErrors => {
             vec![shop(Severity::Error, "column \"discount\" does not exist"), response(500, 9.0 * variation)]
         }

@@ -31,10 +31,11 @@ pub enum ScenarioError {
 }
 
 /// The names and files of the built-in scenarios.
-const EMBEDDED: [(&str, &str); 12] = [
+const EMBEDDED: [(&str, &str); 13] = [
     ("demo", include_str!("../../assets/scenarios/demo.toml")),
     ("shop", include_str!("../../assets/scenarios/shop.toml")),
     ("account", include_str!("../../assets/scenarios/account.toml")),
+    ("night", include_str!("../../assets/scenarios/night.toml")),
     ("calm", include_str!("../../assets/scenarios/calm.toml")),
     ("burst", include_str!("../../assets/scenarios/burst.toml")),
     ("flaky", include_str!("../../assets/scenarios/flaky.toml")),

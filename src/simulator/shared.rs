@@ -33,6 +33,11 @@ impl SharedWorld {
         f(&mut world)
     }
 
+    /// Returns the same world, which follows another clock from now on.
+    pub(crate) fn with_clock(self, clock: Arc<dyn Clock>) -> Self {
+        Self { clock, ..self }
+    }
+
     /// Returns the clock.
     #[must_use]
     pub fn clock(&self) -> &Arc<dyn Clock> {

@@ -1,5 +1,7 @@
 //! `demo`: the terminal interface on a simulated cloud, which this process serves over HTTP on a local port.
 
+mod night;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,6 +9,7 @@ use clap::Args;
 use secrecy::SecretString;
 use tokio::sync::{mpsc, watch};
 
+use self::night::Night;
 use super::{interface, simulate};
 use crate::cloud::SystemClock;
 use crate::cloud::digitalocean::{ApiUrl, Client, ClientOptions};
@@ -35,12 +38,19 @@ pub struct DemoArgs {
 const FAST_RANGE: Duration = Duration::from_secs(5 * 60);
 const RANGE: Duration = Duration::from_secs(3600);
 
-const CONFIG: &str = include_str!("../../assets/demo.toml");
+const CONFIG: &str = include_str!("../../../assets/demo.toml");
 
 /// Runs the command.
 pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console: Console) -> Result<Exit, Failure> {
     let scenario = Scenario::named_or_file(&args.scenario)?;
-    let world = SharedWorld::new(&scenario, args.seed, Arc::new(SystemClock))?;
+    let mut cluster = cluster(&scenario)?;
+    let (night, world) = if args.scenario == night::SCENARIO {
+        console.note("Simulating the night");
+        night::adjust(Arc::make_mut(&mut cluster.policy));
+        Night::simulate(&scenario, args.seed, &cluster).map(|(night, world)| (Some(night), world))?
+    } else {
+        (None, SharedWorld::new(&scenario, args.seed, Arc::new(SystemClock))?)
+    };
     let runtime = interface::runtime()?;
     let (listener, port) = runtime.block_on(simulate::listen(0))?;
     runtime.spawn(http::serve(world.clone(), listener, std::future::pending()));
@@ -51,7 +61,6 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
     let range = if scenario.watched || is_slow(&scenario) { RANGE } else { FAST_RANGE };
     let (demo, commands) = mpsc::channel(16);
     runtime.spawn(handle_commands(world.clone(), commands));
-    let cluster = cluster(&scenario)?;
     let setup = Setup {
         account: Some(AccountSetup { timing: cluster.spec.timing.clone(), group: None }),
         read_only: global.flags.read_only,
@@ -63,6 +72,7 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
     };
     let options = Options {
         range,
+        first_page: night.as_ref().map(|_| "events"),
         demo_versions,
         demo_samples: Some(Arc::new(world.clone())),
         demo_logs: Some(Arc::new(world)),
@@ -74,7 +84,12 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
         None => options,
     };
     let handle = interface::start(&runtime, Arc::new(client), setup);
-    interface::show(runtime, &handle, watch::channel(options).1, None)
+    interface::show(
+        runtime,
+        &handle,
+        watch::channel(options).1,
+        night.as_ref().map(|night| night.recorder("interface")),
+    )
 }
 
 fn address(port: u16) -> Result<ApiUrl, Failure> {

@@ -96,6 +96,11 @@ impl World {
         }
     }
 
+    /// Makes a droplet answer with errors, although it passes its health check.
+    pub(crate) fn start_errors(&mut self, id: u64) {
+        self.droplets.entry(id).and_modify(|droplet| droplet.answers_errors = true);
+    }
+
     /// Makes a droplet fail all requests, or ends that.
     pub fn set_unhealthy(&mut self, id: u64, unhealthy: bool) {
         if let Some(droplet) = self.droplets.get_mut(&id) {

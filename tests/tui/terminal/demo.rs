@@ -16,12 +16,16 @@ limits = { hour = 0, minute = 0 }
 workload = { base = 20.0 }
 "#;
 
-fn start_with(arguments: &[&str]) -> Pty {
+fn demo(arguments: &[&str]) -> CommandBuilder {
     let mut command = CommandBuilder::new(env!("CARGO_BIN_EXE_dropscale"));
     command.arg("demo");
     command.args(arguments);
     command.env("TERM", "xterm-256color");
-    Pty::start(command, (120, 36))
+    command
+}
+
+fn start_with(arguments: &[&str]) -> Pty {
+    Pty::start(demo(arguments), (120, 36))
 }
 
 fn start() -> Pty {
@@ -166,4 +170,19 @@ fn autoscaling_is_paused_from_the_palette_during_an_operation() {
     pty.expect("Pause (y)");
     pty.keys("y");
     pty.expect("Autoscaling is paused until");
+}
+
+#[test]
+fn the_night_shows_why_a_deleted_clone_failed_and_leaves_no_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut command = demo(&["--scenario", "night"]);
+    command.env("TMPDIR", folder.path());
+    let mut pty = Pty::start(command, (120, 36));
+    for text in ["CPU of each droplet", "✗", "│ convert ", "no free worker"] {
+        pty.expect(text);
+    }
+    pty.keys("\x03");
+    pty.wait_for_end();
+    pty.assert_restored();
+    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
 }
