@@ -460,6 +460,12 @@ proptest! {
 }
 
 #[test]
+fn a_program_that_uses_the_library_can_load_the_configuration_of_a_service_that_records() {
+    parse_str(&crate::jobs::configuration("target.cpu = 60\nrecord = true\nclone.drain = 'true'"), "config.toml")
+        .unwrap();
+}
+
+#[test]
 fn a_program_that_uses_the_library_never_gets_a_configuration_without_its_hooks() {
     let cluster = crate::jobs::configuration("target.cpu = 60\nclone.drain = { ssh = 'systemctl stop worker' }");
     let errors = dropscale::config::parse_str(&cluster, "config.toml").unwrap_err().to_string();
