@@ -3,7 +3,7 @@
 use toml::{Table, Value};
 
 use super::environment::Environment;
-use super::field::{Field, Section, flag, is_name, keys, list, name_or_id, one_of, parsed, text};
+use super::field::{Field, Section, count, flag, is_name, keys, list, name_or_id, one_of, parsed, text};
 use super::flags::Flags;
 use super::input::Input;
 use super::load::Config;
@@ -123,6 +123,27 @@ ssh: read_ssh(input),
         warnings: Vec::new(),
         settings: Vec::new(),
     }
+}
+
+/// How much is kept of the recordings of all clusters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Retention {
+    pub days: usize,
+    pub megabytes: usize,
+}
+
+pub fn read_retention(input: &mut Input<'_>) -> Retention {
+    let days = input.read(
+        &TOP,
+        count("recording_days", 1..=366).default(7),
+        "The days that the recording keeps. docs/recording.md explains it.",
+    );
+    let megabytes = input.read(
+        &TOP,
+        count("recording_mb", 10..=100_000).default(200),
+        "The largest size of the recording of all clusters, in MB.",
+    );
+    Retention { days, megabytes }
 }
 
 fn read_ssh(input: &mut Input<'_>) -> Ssh {

@@ -10,7 +10,7 @@ use super::environment::Environment;
 use super::field::FieldInfo;
 use super::file::{SourceFile, read_text};
 use super::flags::Flags;
-use super::global::{api_url_warning, read_default_cluster, read_global, read_keymap};
+use super::global::{Retention, api_url_warning, read_default_cluster, read_global, read_keymap, read_retention};
 use super::input::{Input, Setting};
 use super::notify::Notify;
 use super::notify::Receiver;
@@ -87,6 +87,7 @@ pub(crate) struct ProgramConfig {
     pub config: Config,
     /// By the name of the cluster.
     pub hooks: BTreeMap<String, CloneHooks>,
+    pub retention: Retention,
 }
 
 impl ProgramConfig {
@@ -144,6 +145,7 @@ pub fn fields() -> Vec<FieldInfo> {
     let [mut global, mut cluster, mut keys] = [(); 3].map(|()| Input::new(&file, None, None, None));
     read_default_cluster(&mut global, &Flags::default());
     read_global(&mut global, &Flags::default());
+    read_retention(&mut global);
     read_cluster("", &mut cluster, &|path| path.into());
     read_keymap(&mut keys);
     [global.fields, cluster.fields, keys.fields].concat()
@@ -171,6 +173,7 @@ fn read(
     structure::check(&mut input, root.get_ref());
     let default_cluster = read_default_cluster(&mut input, flags);
     let mut config = read_global(&mut input, flags);
+    let retention = read_retention(&mut input);
     input.warnings.extend(api_url_warning(&config, flags, environment));
     config.keymap = read_keymap(&mut input);
     let tables = cluster_tables(&file, root.get_ref(), environment);
@@ -202,7 +205,7 @@ fn read(
     }
     let config =
         Config { file: path.map(Path::to_owned), warnings: input.warnings, settings: input.settings, ..config };
-    Ok(ProgramConfig { config, hooks })
+    Ok(ProgramConfig { config, hooks, retention })
 }
 
 /// Returns the clusters of the file. Without any, the environment variables can configure one.

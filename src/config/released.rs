@@ -19,7 +19,7 @@ pub fn parse_str(text: &str, file_name: &str) -> Result<Config, ConfigErrors> {
     without_hooks(ProgramConfig::parse(text, file_name)?)
 }
 
-fn without_hooks(ProgramConfig { config, hooks }: ProgramConfig) -> Result<Config, ConfigErrors> {
+fn without_hooks(ProgramConfig { config, hooks, .. }: ProgramConfig) -> Result<Config, ConfigErrors> {
     // Nothing depends on the recording.
     let has_hook = |hooks: &CloneHooks| *hooks != CloneHooks { records: hooks.records, ..CloneHooks::default() };
     let Some((name, _)) = hooks.iter().find(|(_, hooks)| has_hook(hooks)) else { return Ok(config) };

@@ -66,7 +66,7 @@ impl Session {
 
     /// `flags` replace those in `global`.
     fn open_with(flags: &Flags, global: &Global, environment: &Environment, console: Console) -> Result<Self, Failure> {
-        let ProgramConfig { config, hooks: of_clusters } = ProgramConfig::load(flags, environment)?;
+        let ProgramConfig { config, hooks: of_clusters, retention } = ProgramConfig::load(flags, environment)?;
         let (client, token_origin) = connect(&config, config::token(flags, environment)?, flags, environment, console)?;
         let hooks = Arc::new(ConfiguredHooks::default());
         hooks.configure(&config.ssh, &of_clusters);
@@ -75,9 +75,8 @@ impl Session {
         let request_cache = state_folder.as_deref().map(cache);
         let folder = state_folder.filter(|_| config.journal);
         let author = author(environment);
-        let recorder = |folder| {
-            Arc::new(Recorder::new(folder, &config.api_url.to_string(), &author.run, RecordingLimits::default()))
-        };
+        let limits = RecordingLimits::new(retention.days, retention.megabytes);
+        let recorder = |folder| Arc::new(Recorder::new(folder, &config.api_url.to_string(), &author.run, limits));
         let recorder = folder.as_deref().map(recorder);
         let last_words = Arc::new(LastWordsHooks::new(Arc::clone(&hooks), recorder.clone()));
         let client = Arc::new(client.with_hooks(last_words.clone()));

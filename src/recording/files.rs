@@ -11,6 +11,8 @@ const FOLDER: &str = "recording/v1";
 
 pub const HOUR_S: i64 = 3600;
 
+const RESERVE_BYTES: u64 = 500_000_000;
+
 /// How much is kept of all clusters together.
 #[derive(Debug, Clone, Copy)]
 pub struct RecordingLimits {
@@ -20,9 +22,11 @@ pub struct RecordingLimits {
     pub reserve_bytes: u64,
 }
 
-impl Default for RecordingLimits {
-    fn default() -> Self {
-        Self { hours: 7 * 24, bytes: 200_000_000, reserve_bytes: 500_000_000 }
+impl RecordingLimits {
+    #[must_use]
+    pub fn new(days: usize, megabytes: usize) -> Self {
+        let hours = i64::try_from(days).unwrap_or(i64::MAX).saturating_mul(24);
+        Self { hours, bytes: (megabytes as u64).saturating_mul(1_000_000), reserve_bytes: RESERVE_BYTES }
     }
 }
 

@@ -169,7 +169,7 @@ impl ConfigFile<'_> {
                 notifier.send(&Notification::new(cluster.name(), event, resolved, &text, clusters.now()));
             }
         }
-        let ProgramConfig { config, hooks } = loaded
+        let ProgramConfig { config, hooks, .. } = loaded
             .inspect_err(|errors| {
                 tracing::error!("Keeping the old configuration, because the new one is invalid: {errors}");
             })

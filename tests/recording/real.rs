@@ -75,6 +75,28 @@ fn after_the_service_is_killed_the_interface_names_the_program_and_shows_the_las
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn the_settings_limit_the_days_and_the_size() {
+    let fleet = Fleet::start(2);
+    configure(&fleet, "max = 30", "max = 30\nrecord = true");
+    let config = fs::read_to_string(fleet.path("config.toml")).unwrap();
+    fleet.write("config.toml", &format!("recording_days = 2\nrecording_mb = 10\n{config}"));
+    let folder = fleet.path(".local/state/dropscale/recording/v1");
+    fs::create_dir_all(&folder).unwrap();
+    let add = |age_hours: i64, bytes| {
+        let path = folder.join(format!("{}-1-1-other.jsonl", jiff::Timestamp::now().as_second() / 3600 - age_hours));
+        fs::File::create(&path).unwrap().set_len(bytes).unwrap();
+        path
+    };
+    let [young, old] = [add(40, 100), add(50, 100)];
+    remove_as_failed(&fleet, "web002");
+    assert!(young.exists() && !old.exists());
+    let [first, second] = [add(2, 6_000_000), add(3, 6_000_000)];
+    remove_as_failed(&fleet, "web001");
+    assert!(first.exists() && !second.exists());
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn a_rejected_release_prints_its_errors_only_if_asked() {
     let mut account = scenario(1, 0.4);
     account.snapshot.time = Duration::ZERO;
