@@ -1,7 +1,8 @@
 //! The real program with real `sshd`.
 
-use std::fs;
+use std::sync::mpsc;
 use std::time::Duration;
+use std::{fs, thread};
 
 use dropscale::simulator::Flaw;
 use serde_json::Value;
@@ -28,6 +29,15 @@ fn configure(fleet: &Fleet, old: &str, new: &str) {
     fleet.write("config.toml", &config.replace(old, new));
 }
 
+fn with_a_runaway() -> Fleet {
+    let fleet = Fleet::start(2);
+    configure(&fleet, "max = 30", "max = 3\nmin = 2\nmode = 'advise'\nrecord = true");
+    for (name, percent, program) in [("base", 20, "puma"), ("web001", 20, "puma"), ("web002", 95, "convert")] {
+        fleet.write_program(&format!("{name}/awk"), &probe(percent, program));
+    }
+    fleet
+}
+
 fn last_words(fleet: &Fleet) -> Vec<Value> {
     let (_, out, _) = fleet.run(&["history", "--details", "-o", "json"]);
     out.lines()
@@ -49,11 +59,7 @@ fn remove_as_failed(fleet: &Fleet, name: &str) -> String {
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn after_the_service_is_killed_the_interface_names_the_program_and_shows_the_last_lines() {
-    let fleet = Fleet::start(2);
-    configure(&fleet, "max = 30", "max = 3\nmin = 2\nmode = 'advise'\nrecord = true");
-    for (name, percent, program) in [("base", 20, "puma"), ("web001", 20, "puma"), ("web002", 95, "convert")] {
-        fleet.write_program(&format!("{name}/awk"), &probe(percent, program));
-    }
+    let fleet = with_a_runaway();
     fleet.write("web002/app.log", "resizing upload 8841\n\x1b[31mERROR\x1b[0m out of memory \x1b]0;title\x07\n");
     let mut service = fleet.spawn(&["auto", "--watch", "--every", "1s"]);
     service.expect("web002: convert 95% CPU");
@@ -71,6 +77,25 @@ fn after_the_service_is_killed_the_interface_names_the_program_and_shows_the_las
         history.contains("resizing upload 8841") && history.contains("convert") && !history.contains('\x1b'),
         "{history}"
     );
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn an_alert_names_the_program() {
+    let fleet = with_a_runaway();
+    let alerts = fleet.path("alerts");
+    rustix::fs::mkfifoat(rustix::fs::CWD, &alerts, rustix::fs::Mode::RWXU).unwrap();
+    fleet.write_program("notify", &format!(r#"echo "$DROPSCALE_MESSAGE" > {}"#, alerts.display()));
+    let receiver = format!("[[notify]]\ncommand = '{}'\nevents = ['droplet_failing']", fleet.path("notify").display());
+    fleet.write("config.toml", &format!("{}\n{receiver}", fs::read_to_string(fleet.path("config.toml")).unwrap()));
+    let mut service = fleet.spawn(&["auto", "--watch", "--every", "1s"]);
+    service.expect("web002: convert 95% CPU");
+    let id = fleet.api.id("web002");
+    fleet.api.world.with(|world| world.set_unhealthy(id, true));
+    let (sender, alert) = mpsc::channel();
+    thread::spawn(move || sender.send(fs::read_to_string(alerts).unwrap()));
+    let alert = alert.recv_timeout(Duration::from_secs(60)).unwrap();
+    assert!(alert.contains("web002 fails") && alert.contains("Odd: web002: convert 95% CPU"), "{alert}");
 }
 
 #[test]
