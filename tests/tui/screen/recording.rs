@@ -43,10 +43,13 @@ fn night(droplets: usize, size: (u16, u16)) -> Screen {
 
 #[test]
 fn a_lost_clone_has_a_lane_its_programs_and_its_last_lines_at_every_size() {
-    for (droplets, size) in [(3, (80, 24)), (12, (120, 36)), (300, (200, 60))] {
-        let mut screen = night(droplets, size);
-        screen.expect("connect() failed");
-        snapshot(&format!("recording_{droplets}"), &screen);
+    for droplets in [3, 12, 300] {
+        let mut screen = night(droplets, (80, 24));
+        for (width, height) in [(80, 24), (120, 36), (200, 60)] {
+            screen.resize(width, height);
+            screen.expect("connect() failed");
+            snapshot(&format!("recording_{droplets}_{width}x{height}"), &screen);
+        }
         for (width, height) in
             (1..130).step_by(9).flat_map(|width| (1..40).step_by(3).map(move |height| (width, height)))
         {
