@@ -45,7 +45,7 @@ fn run(api: &Api, cluster: &str, arguments: &[&str]) -> Output {
     std::fs::write(&path, format!("[clusters.web]\n{}\n{cluster}\n", names.join("\n"))).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
     command.env_clear().env("HOME", home.path()).env("API_TOKEN", "simulated").env("DIGITALOCEAN_API_URL", &api.url);
-    command.arg("--config").arg(path).args(arguments).output().unwrap()
+    command.env("PATH", crate::commands::offline_path()).arg("--config").arg(path).args(arguments).output().unwrap()
 }
 
 /// Returns the exit code, and everything that the doctor reports.
