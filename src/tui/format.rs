@@ -17,11 +17,13 @@ pub fn clock(at: Timestamp, zone: &TimeZone) -> String {
     at.to_zoned_datetime(zone.clone()).strftime("%H:%M:%S").to_string()
 }
 
-/// Formats the time of an event in 8 columns: today with seconds, earlier with the weekday.
+/// Formats the time of an event in 8 columns: today and last night with seconds, earlier with the weekday.
 #[must_use]
 pub fn clock_or_day(at: Timestamp, now: Timestamp, zone: &TimeZone) -> String {
+    const RECENT_S: i64 = 12 * 3600;
+    let is_recent = now.as_second() - at.as_second() < RECENT_S;
     let [at, now] = [at, now].map(|time| time.to_zoned_datetime(zone.clone()));
-    if at.date() == now.date() { at.strftime("%H:%M:%S") } else { at.strftime("%a%H:%M") }.to_string()
+    at.strftime(if is_recent || at.date() == now.date() { "%H:%M:%S" } else { "%a%H:%M" }).to_string()
 }
 
 /// Formats a date and a time.
@@ -62,6 +64,13 @@ pub fn at_least(bill: &Bill, amount: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_events_of_last_night_keep_their_seconds() {
+        let at = "2026-12-26T23:22:05Z".parse().unwrap();
+        let format = |now: &str| clock_or_day(at, now.parse().unwrap(), &TimeZone::UTC);
+        assert_eq!([format("2026-12-27T08:00:00Z"), format("2026-12-27T18:00:00Z")], ["23:22:05", "Sat23:22"]);
+    }
 
     #[test]
     fn ages_rarely_change() {
