@@ -33,7 +33,8 @@ pub fn draw_lanes(
     past: &RecordedPast,
     selected: Option<DropletId>,
 ) -> Rect {
-    let (theme, values) = (context.theme(), Chart::new(area, context).graph.area);
+    let (theme, chart) = (context.theme(), Chart::new(area, context));
+    let values = chart.graph.area;
     let all = visible_lanes(&past.replay, context);
     let lanes = choose(&all, values.height.into(), selected);
     let rows: Vec<Vec<Span>> =
@@ -46,7 +47,9 @@ pub fn draw_lanes(
         panel(theme, "CPU of each droplet".bold()).title(note(Span::styled(notes.join(" · "), theme.label))),
         area,
     );
-    let cursor = context.settings.cursor.and_then(|at| Period::new(context).column_of(at, values.width.into()));
+    // Charts can have two values in a column, and so other borders between their columns.
+    let index = context.settings.cursor.and_then(|at| Period::new(context).column_of(at, chart.capacity()));
+    let cursor = index.map(|index| usize::from(chart.graph.x_of(index).saturating_sub(values.x)));
     for ((lane, mut cells), row) in lanes.iter().zip(rows).zip(values.rows()) {
         if let Some(cell) = cursor.and_then(|column| cells.get_mut(column)) {
             *cell = Span::raw(if cell.content == " " { "│".into() } else { cell.content.clone() });
