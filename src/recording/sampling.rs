@@ -163,7 +163,8 @@ impl LiveRecorder {
 }
 
 fn matters(event: &Event) -> bool {
-    event.level() >= Level::Warning || matches!(event.kind, EventKind::OperationStarted { .. })
+    event.level() >= Level::Warning
+        || matches!(event.kind, EventKind::OperationStarted { .. } | EventKind::OperationEnded { .. })
 }
 
 fn event(at: i64, level: Level, droplet: DropletId, text: String) -> (i64, RecordedEntry) {
