@@ -22,8 +22,10 @@ use crate::worker::{self, ClusterSetup, Setup};
 
 pub const SCENARIO: &str = "night";
 
-const MINUTES: u32 = 58;
 const MINUTE: Duration = Duration::from_secs(60);
+const LENGTH_S: i64 = 56 * 60;
+/// The night starts with a sample, so that it takes the same course at any time of day.
+const METRICS_STEP_S: i64 = 120;
 
 /// The minutes in which a program runs away on the newest clone, its requests start to fail, and its health check does.
 const RUNAWAY_AT: u32 = 19;
@@ -43,9 +45,10 @@ impl Night {
         let night = Self(TempDir::with_prefix("dropscale-demo-").map_err(failure)?);
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let world = runtime.enable_time().start_paused(true).build().map_err(failure)?.block_on(async {
-            let clock = Arc::new(TokioClock::starting_at(SystemClock.now() - MINUTE * MINUTES));
-            let world = SharedWorld::new(scenario, seed, clock)?;
-            serve(&world, cluster.clone(), night.recorder("service")).await;
+            let end = SystemClock.now();
+            let start = Timestamp::from_second((end.as_second() - LENGTH_S) / METRICS_STEP_S * METRICS_STEP_S);
+            let world = SharedWorld::new(scenario, seed, Arc::new(TokioClock::starting_at(start.unwrap_or(end))))?;
+            serve(&world, cluster.clone(), night.recorder("service"), end).await;
             Ok::<_, Failure>(world)
         })?;
         Ok((night, world.with_clock(Arc::new(SystemClock))))
@@ -63,7 +66,7 @@ pub fn adjust(policy: &mut Policy) {
     policy.replace_unhealthy_after = Some(MINUTE * 3);
 }
 
-async fn serve(world: &SharedWorld, cluster: ClusterSetup, recorder: Arc<Recorder>) {
+async fn serve(world: &SharedWorld, cluster: ClusterSetup, recorder: Arc<Recorder>, end: Timestamp) {
     let hooks = Arc::new(NightHooks { world: world.clone(), recorder: Arc::clone(&recorder) });
     let cloud = SimulatedCloud::new(world.clone(), Arc::clone(world.clock())).with_hooks(hooks.clone());
     let handle = worker::start(Arc::new(cloud), Setup::new(vec![cluster], random_nonces()));
@@ -74,7 +77,7 @@ async fn serve(world: &SharedWorld, cluster: ClusterSetup, recorder: Arc<Recorde
         (Arc::new(world.clone()), Arc::clone(world.clock()), hooks),
     );
     let mut clone = 0;
-    for minute in 1..=MINUTES {
+    for minute in (1..).take_while(|_| world.clock().now() + MINUTE <= end) {
         sleep(MINUTE).await;
         world.with(|world| match minute {
             RUNAWAY_AT => {
