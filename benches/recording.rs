@@ -20,11 +20,10 @@ const NIGHT_START: i64 = START + 72 * HOUR_S;
 
 fn main() -> io::Result<()> {
     let [week, night, large] = [tempfile::tempdir()?, tempfile::tempdir()?, tempfile::tempdir()?];
-    let (_, memory) = record(10, START, 7 * 24, week.path());
+    record(10, START, 7 * 24, week.path());
     println!("a week of 10 droplets: {:.1} MB", megabytes(week.path())?);
-    println!("resident KiB after each day: {memory:?}");
-    let (small_time, _) = record(10, NIGHT_START, NIGHT_HOURS, night.path());
-    let (large_time, _) = record(100, NIGHT_START, NIGHT_HOURS, large.path());
+    let small_time = record(10, NIGHT_START, NIGHT_HOURS, night.path());
+    let large_time = record(100, NIGHT_START, NIGHT_HOURS, large.path());
     let [in_week, alone, of_many] = [open(week.path())?, open(night.path())?, open(large.path())?];
     println!("opening a night of the week: {:.2} × that night alone ({alone:.0?})", in_week.div_duration_f64(alone));
     println!(
@@ -36,19 +35,17 @@ fn main() -> io::Result<()> {
     Ok(())
 }
 
-/// Something happens once an hour. Returns the time, and the memory after each day.
-fn record(droplets: usize, start: i64, hours: i64, folder: &Path) -> (Duration, Vec<String>) {
-    let (started, mut memory) = (Instant::now(), Vec::new());
+/// Something happens once an hour. Returns how long the recording took.
+fn record(droplets: usize, start: i64, hours: i64, folder: &Path) -> Duration {
+    let started = Instant::now();
     let mut cluster = RecordedCluster::new(droplets, start, folder, "bench", RETENTION);
     cluster.live = Some(LiveRecorder::default());
-    for hour in 1..=hours {
+    for _ in 0..hours {
         cluster.pass(HOUR_S / 2);
         cluster.report(Level::Warning, "server errors");
         cluster.pass(HOUR_S / 2);
-        let status = (hour % 24 == 0).then(|| fs::read_to_string("/proc/self/status").unwrap_or_default());
-        memory.extend(status.and_then(|it| Some(it.split_once("VmRSS:")?.1.split_whitespace().next()?.to_owned())));
     }
-    (started.elapsed(), memory)
+    started.elapsed()
 }
 
 /// Returns the best of some tries, with the live samples of one moment.
