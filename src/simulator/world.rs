@@ -92,6 +92,8 @@ pub struct World {
     deleted: Vec<(i64, Droplet)>,
     /// All deleted droplets, for the invoice.
     former_droplets: Vec<invoice::FormerDroplet>,
+    /// The cluster's droplets at the start, with the time of their creation. Their past outlasts their deletion.
+    first_members: Vec<(u64, i64)>,
     /// All tags, with the time of their creation.
     tags: BTreeMap<String, i64>,
     images: Vec<Image>,

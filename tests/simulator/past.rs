@@ -125,3 +125,13 @@ fn thinned_out_samples_leave_no_gap_in_long_ranges() {
         }
     }
 }
+
+#[test]
+fn a_deletion_does_not_change_earlier_health_checks() {
+    let mut world = demo();
+    let checks =
+        |world: &World| world.balancer_series(&balancer(world), LoadBalancerSeries::HealthChecks, NOW - 600, NOW);
+    let before = checks(&world);
+    world.delete_by_hand(*droplets(&world).last().unwrap());
+    assert_eq!(checks(&world), before);
+}

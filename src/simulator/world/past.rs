@@ -131,19 +131,18 @@ impl World {
         let is_cluster_balancer = newest.is_some_and(|balancer| balancer.id == id);
         let Some(first) = times.first().filter(|_| is_cluster_balancer) else { return Vec::new() };
         let members = self.droplets.values().filter(|droplet| is_in_cluster(droplet) && self.existed_at_start(droplet));
-        let mut machines: Vec<(u64, Machine)> =
-            members.map(|droplet| (droplet.id, self.steady_state_machine(droplet))).collect();
+        let mut machines: Vec<Machine> = members.map(|droplet| self.steady_state_machine(droplet)).collect();
         let mut at = first - FINE_STEPPED_S;
         let mut samples = Vec::with_capacity(times.len());
         for time in times {
-            for (_, machine) in &mut machines {
+            for machine in &mut machines {
                 self.advance_machine(machine, true, at, time);
             }
             // Droplets that are gone have answered like the others.
             let count = self.past_droplet_count(time) as usize;
-            let responses = machines.iter().cycle().take(count).map(|(_, machine)| machine.response());
-            let existed = |id: &u64| self.droplets.get(id).is_some_and(|droplet| droplet.created_at_ms / 1000 <= time);
-            let ids = machines.iter().map(|(id, _)| *id).filter(existed).chain(FIRST_DELETED_ID..);
+            let responses = machines.iter().cycle().take(count).map(Machine::response);
+            let existing = self.first_members.iter().filter(|(_, created_at_ms)| created_at_ms / 1000 <= time);
+            let ids = existing.map(|(id, _)| *id).chain(FIRST_DELETED_ID..);
             let health = ids.take(count).map(|id| (id, true)).collect();
             samples.push((time, (Traffic::new(self.requests_per_second(time), responses), health)));
             at = time;
@@ -158,6 +157,11 @@ impl World {
         let step = self.telemetry.step(start, end);
         let first = start.max(earliest).saturating_add(step - 1).div_euclid(step).saturating_mul(step);
         std::iter::successors(Some(first), |at| at.checked_add(step)).take_while(|at| *at <= last).collect()
+    }
+
+    pub(super) fn remember_first_members(&mut self) {
+        let members = self.droplets.values().filter(|droplet| is_in_cluster(droplet) && self.existed_at_start(droplet));
+        self.first_members = members.map(|droplet| (droplet.id, droplet.created_at_ms)).collect();
     }
 
     fn simulation_start_s(&self) -> i64 {

@@ -38,6 +38,7 @@ impl World {
             droplets: BTreeMap::new(),
             deleted: Vec::new(),
             former_droplets: Vec::new(),
+            first_members: Vec::new(),
             tags: BTreeMap::new(),
             images: Vec::new(),
             unfinished_images: Vec::new(),
@@ -66,6 +67,7 @@ impl World {
             let add = if version.built_elsewhere { Self::add_built_image } else { Self::add_snapshot };
             add(&mut world, &version.name, version.flaw);
         }
+        world.remember_first_members();
         world.advance(now_ms);
         Ok(world)
     }
