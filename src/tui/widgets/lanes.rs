@@ -70,7 +70,8 @@ pub fn draw_lanes(
     values
 }
 
-/// If not all fit, the selected one comes first, then those that failed, then the deleted ones.
+/// If not all fit, the selected one comes first, then those that failed, then the deleted ones. Of a large cluster, only some have
+/// metrics.
 fn choose<'a>(all: &[&'a Lane], most: usize, selected: Option<DropletId>) -> Vec<&'a Lane> {
     let mut chosen: Vec<(usize, &Lane)> = all.iter().copied().enumerate().collect();
     chosen.sort_by_cached_key(|(_, lane)| {
@@ -80,6 +81,7 @@ fn choose<'a>(all: &[&'a Lane], most: usize, selected: Option<DropletId>) -> Vec
             !has_failed,
             !lane.droplet.is_base,
             std::cmp::Reverse(lane.gone_by),
+            lane.cpu.is_empty(),
         )
     });
     chosen.truncate(most);
