@@ -102,23 +102,24 @@ fn autoscaling_continues(unread: Duration, clones: usize) {
     pty.expect("AUTO ON");
     pty.read(false);
     let started_at = Instant::now();
-    // Each of these keys writes a complete frame. Together they fill every buffer of the system.
-    for _ in 0..100 {
-        pty.keys("\x0c");
-        thread::sleep(Duration::from_millis(10));
-    }
+    pty.fill();
+    // This key writes a complete frame.
+    pty.keys("\x0c");
     assert_eq!(cloud.members(), before, "the load was low until now");
     cloud.api.world.with(|world| world.scale_load(20.0));
     thread::sleep(unread.saturating_sub(started_at.elapsed()));
-    pty.wait_for("the clones", |_| cloud.members() >= before + clones);
+    pty.wait_for("the clones", |pty| {
+        // The reader may have taken one more part.
+        pty.fill();
+        cloud.members() >= before + clones
+    });
     pty.signal(Signal::TERM);
     let code = pty.wait_for_end();
     assert_eq!(code, 143);
     pty.assert_modes_restored();
     pty.read(true);
     pty.drain();
-    let frames = (pty.count("\x1b[?2026h"), pty.count("\x1b[?2026l"));
-    assert!(frames.0 > frames.1, "the last frame must be incomplete: {frames:?}");
+    assert!(!pty.text().contains("web002"), "the terminal was full, so it shows no progress: {}", pty.text());
 }
 
 #[test]

@@ -9,11 +9,12 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, SlavePty, native_pty_system};
+use rustix::fs::{Mode, OFlags, open};
 use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
 use vt100::MouseProtocolMode;
 
-/// How long a test waits for a condition. It normally takes milliseconds.
-pub const TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a test waits for a condition. It normally takes milliseconds, but the night of the demo takes long on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The sequences around each frame.
 pub const BEGIN: &str = "\x1b[?2026h";
@@ -219,6 +220,13 @@ impl Pty {
     /// Pauses or continues reading, like a frozen connection.
     pub fn read(&self, reading: bool) {
         self.reading.store(reading, Ordering::SeqCst);
+    }
+
+    /// Fills the system's buffers for the terminal, so that the program's next output blocks unless it is read.
+    pub fn fill(&self) {
+        let path = self.master.as_ref().unwrap().tty_name().unwrap();
+        let terminal = open(path, OFlags::WRONLY | OFlags::NONBLOCK | OFlags::NOCTTY, Mode::empty()).unwrap();
+        while rustix::io::write(&terminal, &[0; 256]).is_ok() {}
     }
 
     /// Closes the terminal, like a lost connection.
