@@ -55,7 +55,7 @@ const LOCK_EXPIRY: Duration = Duration::from_secs(6 * 60);
 /// Each factor of the load lasts until a request with this method reaches the droplets.
 const PHASES: [(f64, &str); 2] = [(12.0, "POST"), (1.0, "DELETE")];
 
-/// A phase takes ten seconds on an idle machine.
+/// A phase usually takes ten seconds. At this speed, the limit on requests in a minute can delay it several times.
 const PHASE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 struct Seed(u64);
