@@ -46,7 +46,7 @@ async fn limits_and_clock_follow_the_headers() {
     assert_eq!((client.usage().hour_left, client.clock().offset()), (5000, None));
     assert_eq!(client.account().await.unwrap().droplet_limit, None, "a missing limit is not zero");
     let usage = client.usage();
-    assert_eq!((usage.hour_limit, usage.hour_left, usage.minute_left, usage.sent), (6000, 4321, 249, 1));
+    assert_eq!((usage.hour_limit, usage.hour_left, usage.minute_left, usage.sent), (6000, 4321, 299, 1));
     assert_eq!(client.clock().now().to_string()[..13], *"2020-11-24T10");
     assert_eq!(usage.paused_until, None);
 }

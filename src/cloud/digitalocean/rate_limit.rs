@@ -13,6 +13,8 @@ const HOUR: Duration = Duration::from_secs(3600);
 const MINUTE: Duration = Duration::from_secs(60);
 /// The server counts requests when they arrive, so two of different minutes here can arrive in the same minute there.
 const MARGIN: Duration = Duration::from_secs(2);
+/// The minute's limit is 5% of the hour's, which can be raised for a token.
+const HOUR_LIMIT_PER_MINUTE_LIMIT: u32 = 20;
 /// The pause when the hour's limit is reached and the server does not say until when.
 const DEFAULT_PAUSE: Duration = Duration::from_secs(60);
 /// While other programs use up the hour's limit, one request per interval finds out whether there is room again.
@@ -43,6 +45,7 @@ pub enum Admission {
 pub struct RateLimiter {
     hour_limit: u32,
     minute_limit: u32,
+    least_minute_limit: u32,
     /// When each request of the last hour was sent.
     sent: VecDeque<Duration>,
     total: u64,
@@ -59,6 +62,7 @@ impl RateLimiter {
         Self {
             hour_limit,
             minute_limit,
+            least_minute_limit: minute_limit,
             sent: VecDeque::new(),
             total: 0,
             in_flight: 0,
@@ -102,11 +106,12 @@ impl RateLimiter {
         self.in_flight = self.in_flight.saturating_sub(1);
     }
 
-    /// Updates the hour's limit from the headers of a response, before its request is finished.
+    /// Updates the limits from the headers of a response, before its request is finished.
     pub fn update(&mut self, now: Duration, limit: Option<u32>, left: Option<u32>, reset: Option<Duration>) {
         self.forget_old(now);
         if let Some(limit) = limit.filter(|limit| *limit > 0) {
             self.hour_limit = limit;
+            self.minute_limit = self.least_minute_limit.max(limit / HOUR_LIMIT_PER_MINUTE_LIMIT);
         }
         let Some(left) = left else { return };
         // The server may not have counted the other requests in flight yet.
@@ -227,6 +232,15 @@ mod tests {
         assert_eq!(limiter.admit(at(1001), Priority::Normal), Admission::Paused(PROBE_INTERVAL), "and only one");
         limiter.update(at(1002), None, Some(4000), Some(at(1000)));
         assert_eq!(limiter.admit(at(1002), Priority::Normal), Admission::Send);
+    }
+
+    #[test]
+    fn a_higher_limit_for_the_hour_raises_that_of_the_minute() {
+        for (hour, minute) in [(20_000, 1000), (5000, 250), (100, 250)] {
+            let mut limiter = rate_limiter();
+            limiter.update(at(0), Some(hour), Some(hour), None);
+            assert_eq!(limiter.usage(at(0)).0.minute_left, minute);
+        }
     }
 
     #[test]
