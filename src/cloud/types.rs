@@ -238,6 +238,11 @@ impl Usage {
         minute_limit / 5
     }
 
+    /// Returns true if metrics and operations may need all requests that are left.
+    pub(crate) fn is_running_short(&self) -> bool {
+        self.minute_left < 2 * Self::minute_reserve(self.minute_limit) || self.hour_left < self.hour_limit / 5
+    }
+
     /// Returns true if less than a tenth of the hour's requests is left.
     #[must_use]
     pub fn is_scarce(&self) -> bool {

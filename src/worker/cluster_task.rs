@@ -29,7 +29,7 @@ use super::{
 };
 use crate::cloud::{Cloud, CloudError, TagSummary};
 use crate::cluster::{
-    Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation, ScalingRecord, elapsed,
+    Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation, ScalingRecord, Timing, elapsed,
 };
 use crate::findings::Level;
 use crate::policy::{Policy, ScalingMode};
@@ -431,8 +431,8 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         self.schedule();
     }
 
-    /// Sets the time of the next refresh.
-    fn schedule(&mut self) {
+    /// Returns the time between two refreshes of a small cluster.
+    fn refresh_interval(&self) -> Duration {
         let timing = &self.state.spec.timing;
         let interval = if self.operation.is_some() {
             // An operation on many clones needs the requests itself, and so does a release, whose steps follow each other for an hour.
@@ -452,6 +452,12 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         } else {
             timing.poll * BACKGROUND_INTERVAL_FACTOR
         };
+        if self.shared.cloud.usage().is_running_short() { interval.max(Timing::default().poll) } else { interval }
+    }
+
+    /// Sets the time of the next refresh.
+    fn schedule(&mut self) {
+        let interval = self.refresh_interval();
         // Refreshing a large cluster takes a good part of its interval.
         let stretched = self.state.observation.as_ref().map_or(interval, |seen| seen.refresh_interval(interval));
         let regular = (self.last_refresh + interval).max(self.refresh_started + stretched);

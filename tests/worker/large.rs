@@ -8,7 +8,7 @@ use dropscale::cloud::Cloud;
 use dropscale::cluster::{Metric, Nonce};
 use dropscale::policy::{ForecastMode, Policy, Reason, ScalingAction};
 use dropscale::simulator::{ApiError, ApiFault, Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
-use dropscale::worker::Controller;
+use dropscale::worker::{self, ClusterSetup, ConnectionState, Controller, Setup};
 use futures::future;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
@@ -186,4 +186,27 @@ async fn the_first_status_of_fifty_droplets_takes_at_most_five_round_trips() {
     let trips = start.elapsed().div_duration_f64(LATENCY);
     assert!(evaluation.observation.members.iter().all(|member| member.readings.contains_key(&Metric::Cpu)));
     assert!(trips < 5.1, "{trips} round trips for {} requests", account.requests());
+}
+
+/// As with `auto --watch --every 1s`, which would use up the hour's limit in 25 minutes.
+#[tokio::test(start_paused = true)]
+async fn frequent_refreshes_leave_requests_for_decisions_and_operations() {
+    let account = Account::new(2);
+    let mut spec = account.world.with(|world| world.scenario().cluster_spec());
+    spec.timing.poll = Duration::from_secs(1);
+    let policy = Policy { max: 3, scale_up: [(Metric::Cpu, 90.0)].into(), ..Policy::default() };
+    let cluster = ClusterSetup { spec: Arc::new(spec), policy: Arc::new(policy), auto: true };
+    let cloud = account.cloud();
+    let handle = worker::start(Arc::clone(&cloud), Setup::new(vec![cluster], super::nonces()));
+    sleep(MINUTE).await;
+    for second in 0..90 * 60 {
+        if second == 40 * 60 {
+            account.world.with(|world| world.scale_load(4.0));
+        }
+        sleep(Duration::from_secs(1)).await;
+        let (usage, cluster) = (cloud.usage(), &handle.state.borrow().clusters[0]);
+        assert!(usage.minute_left >= 50 && usage.hour_left >= 50, "after {second} s: {usage:?}");
+        assert_eq!(cluster.connection, ConnectionState::Live, "after {second} s");
+        assert!(second != 50 * 60 || super::serving(cluster) == 3, "{:#?}", cluster.events);
+    }
 }
