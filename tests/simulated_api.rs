@@ -82,7 +82,7 @@ pub fn scenario(clones: u32, load: f64) -> Scenario {
         load_balancer = {{ name = "lb", healthy_after = "0s" }}
         boot = {{ time = "0s", ready_after = "0s", shutdown = "0s" }}
         metrics = {{ step = "1s", lag = "0s", load_smoothing = "1s" }}
-        limits = {{ hour = 0, minute = 0 }}
+        limits = {{ hour = 1000000, minute = 50000 }}
         workload = {{ base = {requests_per_second:?} }}
         "#
     );

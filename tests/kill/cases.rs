@@ -28,5 +28,7 @@ pub fn run_all<C: Display + Sync>(
     });
     let failed = failed.into_inner().unwrap();
     println!("{what}: {} cases in {} s, {} failed", cases.len(), started.elapsed().as_secs(), failed.len());
-    assert!(failed.is_empty(), "{} of {}:\n{}", failed.len(), cases.len(), failed.join("\n"));
+    // The details are long, so each case is named again at the end.
+    let summaries: Vec<String> = failed.iter().map(|text| text.lines().take(4).collect::<Vec<_>>().join("")).collect();
+    assert!(failed.is_empty(), "{}\n{} of {}:\n{}", failed.join("\n"), failed.len(), cases.len(), summaries.join("\n"));
 }

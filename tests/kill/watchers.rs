@@ -2,7 +2,8 @@
 //! remove one. Nothing is killed and nothing fails, so every operation must hold the lock, and there is never more than one.
 
 use std::fmt;
-use std::path::Path;
+use std::fs::File;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use crate::simulated_api::{Api, SkippingClock};
 
 const SCENARIO: &str = "description = \"two watchers\"
 history = \"30s\"
-limits = { hour = 0, minute = 0 }
+limits = { hour = 1000000, minute = 50000 }
 cluster = { clones = 1 }
 load_balancer = { healthy_after = \"300ms\" }
 boot = { time = \"1s\", ready_after = \"200ms\", shutdown = \"400ms\" }
@@ -43,6 +44,7 @@ lock_settle = \"100ms\"
 step_poll = \"100ms\"
 metrics_step = \"1s\"
 metrics_window = \"2s\"
+attach = \"45s\"
 drain = \"500ms\"
 backoff = \"1s\"
 backoff_max = \"1s\"
@@ -55,7 +57,7 @@ const LOCK_EXPIRY: Duration = Duration::from_secs(6 * 60);
 /// Each factor of the load lasts until a request with this method reaches the droplets.
 const PHASES: [(f64, &str); 2] = [(12.0, "POST"), (1.0, "DELETE")];
 
-/// A phase usually takes ten seconds. At this speed, the limit on requests in a minute can delay it several times.
+/// A phase usually takes ten seconds. If reads are late, a watcher can wait half a minute for a tag that the other has deleted.
 const PHASE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 struct Seed(u64);
@@ -69,7 +71,12 @@ impl fmt::Display for Seed {
 fn start(home: &Path, url: &str, is_second: bool) -> Child {
     let mut program = program(if is_second { Version::Earlier } else { Version::This }, home, url);
     let program = program.args(["auto", "--watch", "--every", "1s"]);
-    program.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
+    let log = File::create(log_path(home, is_second)).unwrap();
+    program.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn().unwrap()
+}
+
+fn log_path(home: &Path, is_second: bool) -> PathBuf {
+    home.join(if is_second { "second.log" } else { "first.log" })
 }
 
 fn stop(mut child: Child) -> Result<(), String> {
@@ -135,7 +142,8 @@ fn watch(seed: u64, phases: usize) -> Result<(), String> {
     }
     let requests = world.with(|world| changes(world));
     let (problems, requests) = (problems.join("\n  "), requests.join("\n  "));
-    Err(format!("{problems}\n  all changes:\n  {requests}\n  the journal:\n{}", journal(home.path())))
+    let [first, second] = [false, true].map(|it| std::fs::read_to_string(log_path(home.path(), it)).unwrap());
+    Err(format!("{problems}\n  all changes:\n  {requests}\n  the first watcher:\n{first}\n  the second:\n{second}"))
 }
 
 /// The requests that changed something.
@@ -143,12 +151,6 @@ fn changes(world: &World) -> Vec<String> {
     let start_ms = world.log().first().map_or(0, |call| call.at_ms);
     let changes = world.log().iter().filter(|call| call.method != "GET");
     changes.map(|c| format!("{:>6} ms  {:>4} {} {}", c.at_ms - start_ms, c.number, c.method, c.path)).collect()
-}
-
-fn journal(home: &Path) -> String {
-    let history =
-        program(Version::This, home, "http://127.0.0.1:1").args(["history", "--output", "json"]).output().unwrap();
-    String::from_utf8_lossy(&history.stdout).into_owned()
 }
 
 /// Every other run is stopped while it adds a clone, and the others while they remove one.

@@ -20,7 +20,7 @@ history = "1m"
 load_balancer = { healthy_after = "200ms" }
 boot = { time = "300ms", ready_after = "100ms", shutdown = "200ms" }
 metrics = { step = "1s", lag = "0s", load_smoothing = "1s" }
-limits = { hour = 0, minute = 0 }
+limits = { hour = 1000000, minute = 50000 }
 workload = { base = 60.0 }
 "#;
 
