@@ -22,8 +22,7 @@ fn main() -> io::Result<()> {
     let [week, night, large] = [tempfile::tempdir()?, tempfile::tempdir()?, tempfile::tempdir()?];
     record(10, START, 7 * 24, week.path());
     println!("a week of 10 droplets: {:.1} MB", megabytes(week.path())?);
-    let small_time = record(10, NIGHT_START, NIGHT_HOURS, night.path());
-    let large_time = record(100, NIGHT_START, NIGHT_HOURS, large.path());
+    let [small_time, large_time] = [record_night(10, night.path())?, record_night(100, large.path())?];
     let [in_week, alone, of_many] = [open(week.path())?, open(night.path())?, open(large.path())?];
     println!("opening a night of the week: {:.2} × that night alone ({alone:.0?})", in_week.div_duration_f64(alone));
     println!(
@@ -33,6 +32,15 @@ fn main() -> io::Result<()> {
         of_many.div_duration_f64(alone),
     );
     Ok(())
+}
+
+/// Returns the best time of some tries.
+fn record_night(droplets: usize, folder: &Path) -> io::Result<Duration> {
+    let mut best = record(droplets, NIGHT_START, NIGHT_HOURS, folder);
+    for _ in 0..2 {
+        best = best.min(record(droplets, NIGHT_START, NIGHT_HOURS, tempfile::tempdir()?.path()));
+    }
+    Ok(best)
 }
 
 /// Something happens once an hour. Returns how long the recording took.

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::peers::{Measure, Peers};
 use super::{Disk, Gauge, KEPT_S, LiveSample, ProgramUsage, SCAN_INTERVAL_S, Scan, Timeline, Track, format_bytes};
 use crate::cluster::{DropletId, Role, format_duration};
 
@@ -85,21 +86,22 @@ pub fn find_anomalies(
     full_percent: Option<f64>,
 ) -> Vec<(DropletId, Anomaly)> {
     // The programs of a droplet that has just started to serve were listed while it was idle.
-    let is_peer = |(track, sample): &(&Track, &LiveSample)| {
+    let is_peer = |track: &Track, sample: &LiveSample| {
         sample.has_booted(boot_time) && track.before(sample.second, 2 * SCAN_INTERVAL_S).all(|it| it.is_serving)
     };
-    let peers: Vec<&LiveSample> = timeline.samples().filter(is_peer).map(|(_, sample)| sample).collect();
+    let droplets: Vec<_> = timeline.samples().map(|(track, sample)| (track, sample, is_peer(track, sample))).collect();
+    let peers = Peers::new(droplets.iter().filter_map(|(_, sample, is_peer)| is_peer.then_some(*sample)).collect());
     let mut found = Vec::new();
-    for (track, sample) in timeline.samples() {
-        let suspect = Suspect { track, sample, peers: &peers };
-        let mut anomalies = vec![suspect.oom_kill()];
-        anomalies.extend(sample.disks.iter().map(|disk| check_disk(disk, full_percent)));
+    for (track, sample, is_peer) in droplets {
+        let suspect = Suspect { track, sample, is_peer, peers: &peers };
+        let mut anomalies = Vec::from_iter(suspect.oom_kill());
+        anomalies.extend(sample.disks.iter().filter_map(|disk| check_disk(disk, full_percent)));
         if sample.has_booted(boot_time) {
             let filling = full_percent.and_then(|_| sample.disks.iter().find_map(|disk| suspect.filling(disk)));
             let runaway = sample.programs().take(3).find_map(|program| suspect.runaway(program));
-            anomalies.extend([filling, runaway, suspect.low_memory(), suspect.stolen_cpu()]);
+            anomalies.extend([filling, runaway, suspect.low_memory(), suspect.stolen_cpu()].into_iter().flatten());
         }
-        found.extend(anomalies.into_iter().flatten().map(|anomaly| (track.member.droplet.id, anomaly)));
+        found.extend(anomalies.into_iter().map(|anomaly| (track.member.droplet.id, anomaly)));
     }
     found.sort_by_key(|(_, anomaly)| !anomaly.is_severe());
     found
@@ -114,28 +116,27 @@ fn check_disk(disk: &Disk, full_percent: Option<f64>) -> Option<Anomaly> {
 }
 
 /// A droplet, and those that it is compared with.
-struct Suspect<'a> {
+struct Suspect<'a, 'p> {
     track: &'a Track,
     sample: &'a LiveSample,
-    peers: &'a [&'a LiveSample],
+    /// Whether others are compared with it, too.
+    is_peer: bool,
+    peers: &'p Peers<'a>,
 }
 
-impl Suspect<'_> {
+impl<'a> Suspect<'a, '_> {
     fn recent(&self, seconds: i64) -> impl Iterator<Item = &LiveSample> {
         self.track.before(self.sample.second, seconds)
     }
 
     /// Returns the median of the other droplets.
-    fn usual(&self, value: impl Fn(&LiveSample) -> Option<f64>) -> Option<f64> {
-        let others = self.peers.iter().filter(|peer| !std::ptr::eq(**peer, self.sample));
-        let mut values: Vec<f64> = others.filter_map(|peer| value(peer)).collect();
-        values.sort_by(f64::total_cmp);
-        values.get(values.len() / 2).copied()
+    fn usual(&self, measure: Measure<'a>) -> Option<f64> {
+        self.peers.median(measure, self.is_peer.then_some(self.sample))
     }
 
     fn oom_kill(&self) -> Option<Anomaly> {
-        let kill = self.recent(OOM_SHOWN_S).find(|sample| sample.get(Gauge::OomKills) > Some(0.0))?;
-        Some(Anomaly::OomKill { ago: Duration::from_secs(self.sample.second.abs_diff(kill.second).max(1)) })
+        let ago_s = self.sample.second - self.track.last_oom_kill(self.sample.second)?;
+        (ago_s < OOM_SHOWN_S).then(|| Anomaly::OomKill { ago: Duration::from_secs(ago_s.unsigned_abs().max(1)) })
     }
 
     fn filling(&self, disk: &Disk) -> Option<Anomaly> {
@@ -144,7 +145,7 @@ impl Suspect<'_> {
             Some(sample.disks.iter().find(|earlier| earlier.path == disk.path)?.available_bytes)
         };
         let written = |period| Some(available(period + 1)? - available(period)?);
-        let least = written(0)?.min(written(1)?).min(written(2)?);
+        let least = written(0).filter(|bytes| *bytes > 0.0)?.min(written(1)?).min(written(2)?);
         let seconds_left = disk.available_bytes / least * FILLING_PERIOD_S as f64;
         (least > 0.0 && seconds_left < FULL_SOON_S).then(|| Anomaly::DiskFills {
             path: disk.path.clone(),
@@ -152,10 +153,10 @@ impl Suspect<'_> {
         })
     }
 
-    fn runaway(&self, program: &ProgramUsage) -> Option<Anomaly> {
+    fn runaway(&self, program: &'a ProgramUsage) -> Option<Anomaly> {
         let name = &*program.name;
         let scan = self.sample.scan.as_ref().filter(|scan| scan.busy_cores(name) >= RUNAWAY_CORES)?;
-        let usual = self.usual(|peer| Some(peer.scan.as_ref()?.busy_cores(name)));
+        let usual = self.usual(Measure::BusyCores(name));
         // A base droplet may have jobs of its own. Like those of a single droplet, they only matter if nothing is left.
         let is_own_job = usual.is_none_or(|usual| usual <= 0.0 && self.track.member.role == Role::Base);
         if is_own_job && self.recent(3).any(|sample| sample.get(Gauge::Cpu) < Some(SATURATED_PERCENT)) {
@@ -176,7 +177,7 @@ impl Suspect<'_> {
 
     fn low_memory(&self) -> Option<Anomaly> {
         let percent = self.sample.get(Gauge::Memory).filter(|percent| *percent >= SATURATED_PERCENT)?;
-        let limit = self.usual(|peer| peer.get(Gauge::Memory))? + MEMORY_DISTANCE_PERCENT;
+        let limit = self.usual(Measure::Memory)? + MEMORY_DISTANCE_PERCENT;
         let largest = self.sample.programs().max_by_key(|program| program.certain_memory_kib())?.clone();
         let is_lasting = self.recent(5).all(|sample| sample.get(Gauge::Memory) >= Some(limit));
         is_lasting.then_some(Anomaly::LowMemory { percent, largest })

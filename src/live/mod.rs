@@ -6,6 +6,7 @@
 
 mod anomaly;
 mod parse;
+mod peers;
 mod periods;
 mod programs;
 mod remote;

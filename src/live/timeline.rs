@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Gauge, LiveBatch, LiveSample};
+use super::{Gauge, LiveBatch, LiveSample, LiveUpdate};
 use crate::cluster::{Droplet, DropletId, Member};
 use crate::ssh::{MAX_STREAMS, SshError, check_running};
 
@@ -18,6 +18,8 @@ pub struct Track {
     /// The droplet as it was last seen.
     pub member: Arc<Member>,
     samples: VecDeque<LiveSample>,
+    /// The seconds in which a process was killed for lack of memory. They are rare, and searched every second.
+    oom_kills: Vec<i64>,
     error: Option<SshError>,
     /// The first and the last second since it was last chosen to be read.
     read: (i64, i64),
@@ -26,8 +28,35 @@ pub struct Track {
 impl Track {
     /// Returns the samples of this many seconds up to `end`, the newest first.
     pub fn before(&self, end: i64, seconds: i64) -> impl Iterator<Item = &LiveSample> + Clone {
-        let count = self.samples.partition_point(|sample| sample.second <= end);
-        self.samples.range(..count).rev().take_while(move |sample| sample.second > end - seconds)
+        self.samples.range(..self.count_until(end)).rev().take_while(move |sample| sample.second > end - seconds)
+    }
+
+    /// Returns the number of samples up to this second.
+    fn count_until(&self, end: i64) -> usize {
+        // Each second has one sample at most, so the search ends at once unless some are missing.
+        let later = self.samples.back().map_or(0, |last| usize::try_from(last.second - end).unwrap_or(0));
+        let least = self.samples.len().saturating_sub(later);
+        let is_exact = self.samples.get(least).is_none_or(|next| next.second > end);
+        if is_exact { least } else { self.samples.partition_point(|sample| sample.second <= end) }
+    }
+
+    /// Returns the last second up to `end` in which a process was killed for lack of memory.
+    pub(super) fn last_oom_kill(&self, end: i64) -> Option<i64> {
+        self.oom_kills.iter().rev().copied().find(|second| *second <= end)
+    }
+
+    fn push(&mut self, sample: LiveSample) {
+        if self.samples.back().is_none_or(|last| last.second < sample.second) {
+            self.oom_kills.extend((sample.get(Gauge::OomKills) > Some(0.0)).then_some(sample.second));
+            self.samples.push_back(sample);
+        }
+    }
+
+    fn forget_before(&mut self, second: i64) {
+        while self.samples.front().is_some_and(|first| first.second < second) {
+            self.samples.pop_front();
+        }
+        self.oom_kills.retain(|kill| *kill >= second);
     }
 
     /// Returns a value of exactly this second.
@@ -67,21 +96,23 @@ impl Timeline {
     /// Adds a second, and shows it.
     pub fn add(&mut self, LiveBatch { second, updates }: LiveBatch) {
         self.is_full = updates.len() >= MAX_STREAMS;
-        for update in updates {
-            let known = self.tracks.remove(&update.member.droplet.id);
-            let since = known.as_ref().filter(|track| track.read.1 == self.newest).map_or(second, |track| track.read.0);
-            let mut samples = known.map(|track| track.samples).unwrap_or_default();
-            for sample in update.samples {
-                if samples.back().is_none_or(|last| last.second < sample.second) {
-                    samples.push_back(sample);
-                }
+        for LiveUpdate { member, samples, error } in updates {
+            let track = self.tracks.entry(member.droplet.id).or_insert_with(|| Track {
+                member: Arc::clone(&member),
+                samples: VecDeque::new(),
+                oom_kills: Vec::new(),
+                error: None,
+                read: (second, second),
+            });
+            let since = if track.read.1 == self.newest { track.read.0 } else { second };
+            (track.member, track.error, track.read) = (member, error, (since, second));
+            for sample in samples {
+                track.push(sample);
             }
-            let track = Track { member: update.member, samples, error: update.error, read: (since, second) };
-            self.tracks.insert(track.member.droplet.id, track);
         }
         (self.second, self.newest) = (second, second);
         self.tracks.retain(|_, track| {
-            track.samples.drain(..track.samples.partition_point(|sample| sample.second < second - KEPT_S));
+            track.forget_before(second - KEPT_S);
             track.read.1 == second || !track.samples.is_empty()
         });
     }
@@ -137,5 +168,25 @@ impl Timeline {
     /// Returns the droplets that have a sample.
     pub fn samples(&self) -> impl Iterator<Item = (&Track, &LiveSample)> {
         self.tracks.values().filter_map(|track| Some((track, track.at(self.second)?)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::cluster::Role;
+
+    proptest! {
+        #[test]
+        fn samples_are_found_across_gaps(seconds in prop::collection::btree_set(0_i64..40, 0..40), end in -2_i64..44) {
+            let member = Arc::new(Member::new(Droplet::example(1, "web001"), Role::Clone, true));
+            let samples = seconds.iter().map(|second| LiveSample::new(*second, 1.0, None, Arc::default())).collect();
+            let mut timeline = Timeline::default();
+            timeline.add(LiveBatch { second: 40, updates: vec![LiveUpdate { member, samples, error: None }] });
+            let found = timeline.tracks[&DropletId(1)].before(end, 10).map(|sample| sample.second);
+            prop_assert!(found.eq(seconds.range(end - 9..=end).rev().copied()));
+        }
     }
 }

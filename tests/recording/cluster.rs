@@ -155,7 +155,7 @@ impl RecordedCluster {
         let usual =
             (1..).zip(PROGRAMS).map(|(rank, name)| program(name, 24.0 / f64::from(rank * rank), 160_000 / rank));
         let runaway = (self.runaway == Some(id)).then(|| program("convert", 71.0, 798_000));
-        Arc::new(Scan::new((self.second - 4, self.second), 1.0, true, usual.chain(runaway).collect(), None))
+        Arc::new(Scan::new((self.second - 4, self.second), 2.0, true, usual.chain(runaway).collect(), None))
     }
 
     /// A program runs away on the last clone, which then fails and is deleted. This takes ten minutes.
