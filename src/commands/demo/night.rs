@@ -16,6 +16,7 @@ use crate::logs::LastLines;
 use crate::policy::Policy;
 use crate::program::exit::{Exit, Failure};
 use crate::program::session::random_nonces;
+use crate::program::signals::Signals;
 use crate::recording::{LastWords, Recorder, RecordingLimits, record_live, record_state};
 use crate::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
 use crate::worker::{self, ClusterSetup, Setup};
@@ -42,16 +43,26 @@ impl Night {
     /// Returns the world as the night has left it, with the system's clock.
     pub fn simulate(scenario: &Scenario, seed: u64, cluster: &ClusterSetup) -> Result<(Self, SharedWorld), Failure> {
         let failure = |error| Failure::new(Exit::Failed, format!("cannot simulate the night: {error}"));
-        let night = Self(TempDir::with_prefix("dropscale-demo-").map_err(failure)?);
         let mut runtime = tokio::runtime::Builder::new_current_thread();
-        let world = runtime.enable_time().start_paused(true).build().map_err(failure)?.block_on(async {
+        runtime.enable_all().start_paused(true).build().map_err(failure)?.block_on(async {
+            // A signal would otherwise leave the folder behind.
+            let mut signals = Signals::listen()?;
+            let night = Self(TempDir::with_prefix("dropscale-demo-").map_err(failure)?);
             let end = SystemClock.now();
             let start = Timestamp::from_second((end.as_second() - LENGTH_S) / METRICS_STEP_S * METRICS_STEP_S);
             let world = SharedWorld::new(scenario, seed, Arc::new(TokioClock::starting_at(start.unwrap_or(end))))?;
-            serve(&world, cluster.clone(), night.recorder("service"), end).await;
-            Ok::<_, Failure>(world)
-        })?;
-        Ok((night, world.with_clock(Arc::new(SystemClock))))
+            let recorder = night.recorder("service");
+            tokio::select! {
+                () = serve(&world, cluster.clone(), Arc::clone(&recorder), end) => {}
+                () = signals.receive() => {}
+            }
+            // A later write would create the folder again.
+            recorder.flush(FLUSH_TIMEOUT);
+            if signals.was_received {
+                return Err(Failure::new(Exit::Failed, "stopped"));
+            }
+            Ok((night, world.with_clock(Arc::new(SystemClock))))
+        })
     }
 
     pub fn recorder(&self, run: &str) -> Arc<Recorder> {

@@ -186,3 +186,16 @@ fn the_night_shows_why_a_deleted_clone_failed_and_leaves_no_file() {
     pty.assert_restored();
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
 }
+
+#[test]
+fn a_night_that_is_interrupted_before_it_opens_leaves_no_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut command = demo(&["--scenario", "night"]);
+    command.env("TMPDIR", folder.path());
+    let mut pty = Pty::start(command, (120, 36));
+    let files = || std::fs::read_dir(folder.path()).unwrap().count();
+    pty.wait_for("the night starts", |_| files() > 0);
+    pty.keys("\x03");
+    pty.wait_for_end();
+    assert_eq!(files(), 0);
+}
