@@ -10,6 +10,7 @@ use std::{fs, io};
 
 use cluster::{API, HOUR_S, RETENTION, RecordedCluster};
 use dropscale::findings::Level;
+use dropscale::live::MAX_STREAMS;
 use dropscale::recording::{LiveRecorder, Playback, RecordedPeriod, RecordingKey, read_live};
 use dropscale::worker::PastMetrics;
 
@@ -19,23 +20,28 @@ const NIGHT_HOURS: i64 = 8;
 const NIGHT_START: i64 = START + 72 * HOUR_S;
 
 fn main() -> io::Result<()> {
-    let [week, night, large] = [tempfile::tempdir()?, tempfile::tempdir()?, tempfile::tempdir()?];
-    record(10, START, 7 * 24, week.path());
+    let [week, night] = [tempfile::tempdir()?, tempfile::tempdir()?];
+    record((10, MAX_STREAMS), START, 7 * 24, week.path());
     println!("a week of 10 droplets: {:.1} MB", megabytes(week.path())?);
-    let [small_time, large_time] = [record_night(10, night.path())?, record_night(100, large.path())?];
-    let [in_week, alone, of_many] = [open(week.path())?, open(night.path())?, open(large.path())?];
+    let recording_time = record_night((10, MAX_STREAMS), night.path())?;
+    let [in_week, alone] = [open(week.path())?, open(night.path())?];
     println!("opening a night of the week: {:.2} × that night alone ({alone:.0?})", in_week.div_duration_f64(alone));
-    println!(
-        "ten times the droplets: {:.1} × the space, {:.1} × the time to record, {:.1} × the time to open",
-        megabytes(large.path())? / megabytes(night.path())?,
-        large_time.div_duration_f64(small_time),
-        of_many.div_duration_f64(alone),
-    );
+    // The service logs in to only some of them. The second row shows the growth without that limit.
+    for sampled in [MAX_STREAMS, 100] {
+        let large = tempfile::tempdir()?;
+        let large_time = record_night((100, sampled), large.path())?;
+        println!(
+            "100 droplets, {sampled} with programs: {:.1} × the space, {:.1} × the time to open, {:.1} × the time to record",
+            megabytes(large.path())? / megabytes(night.path())?,
+            open(large.path())?.div_duration_f64(alone),
+            large_time.div_duration_f64(recording_time),
+        );
+    }
     Ok(())
 }
 
 /// Returns the best time of some tries.
-fn record_night(droplets: usize, folder: &Path) -> io::Result<Duration> {
+fn record_night(droplets: (usize, usize), folder: &Path) -> io::Result<Duration> {
     let mut best = record(droplets, NIGHT_START, NIGHT_HOURS, folder);
     for _ in 0..2 {
         best = best.min(record(droplets, NIGHT_START, NIGHT_HOURS, tempfile::tempdir()?.path()));
@@ -44,10 +50,10 @@ fn record_night(droplets: usize, folder: &Path) -> io::Result<Duration> {
 }
 
 /// Something happens once an hour. Returns how long the recording took.
-fn record(droplets: usize, start: i64, hours: i64, folder: &Path) -> Duration {
+fn record((droplets, max_sampled): (usize, usize), start: i64, hours: i64, folder: &Path) -> Duration {
     let started = Instant::now();
     let mut cluster = RecordedCluster::new(droplets, start, folder, "bench", RETENTION);
-    cluster.live = Some(LiveRecorder::default());
+    (cluster.live, cluster.max_sampled) = (Some(LiveRecorder::default()), max_sampled);
     for _ in 0..hours {
         cluster.pass(HOUR_S / 2);
         cluster.report(Level::Warning, "server errors");

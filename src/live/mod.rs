@@ -1,7 +1,7 @@
 //! A sample of each droplet every second, with its programs.
 //!
 //! A [`LiveSource`] reads one droplet. `remote` does that over SSH with `assets/probe.sh`, whose counters `parse` turns into a
-//! `sample`. The `sampler` reads many droplets, and `timeline` keeps their last 15 minutes. `programs` and `anomaly` compare them.
+//! `sample`. The `sampler` reads many droplets, and `timeline` keeps their last 15 minutes. `programs`, `peers` and `anomaly` compare them.
 //! `periods` sums them up for the fast path, and `stored` is their form in a recording.
 
 mod anomaly;
@@ -24,3 +24,5 @@ pub(crate) use sample::{SCAN_INTERVAL_S, format_bytes};
 pub use sampler::{LiveBatch, LiveSink, LiveSource, LiveUpdate, Sampler};
 pub use stored::StoredSample;
 pub(crate) use timeline::{KEPT_S, Silence, Timeline, Track};
+
+pub use crate::ssh::streams::MAX_STREAMS;

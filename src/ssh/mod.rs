@@ -13,7 +13,7 @@ mod proof;
 mod quote;
 mod retry;
 mod sockets;
-mod streams;
+pub(crate) mod streams;
 
 use std::time::Duration;
 

@@ -27,9 +27,13 @@ pub struct RecordedCluster {
     pub second: i64,
     /// With `record = true`.
     pub live: Option<LiveRecorder>,
+    /// The number of droplets that have live samples.
+    pub max_sampled: usize,
     /// The droplet on which `convert` runs.
     pub runaway: Option<DropletId>,
     watch: StateRecorder,
+    /// As the sampler has them: a droplet is shared until the next refresh.
+    sampled: Vec<Arc<Member>>,
     last_samples: BTreeMap<DropletId, LiveSample>,
 }
 
@@ -52,8 +56,10 @@ impl RecordedCluster {
             members,
             second,
             live: None,
+            max_sampled: usize::MAX,
             runaway: None,
             watch: StateRecorder::default(),
+            sampled: Vec::new(),
             last_samples: BTreeMap::new(),
         }
     }
@@ -73,7 +79,7 @@ impl RecordedCluster {
                 self.refresh();
             }
             if self.live.is_some() {
-                self.sample();
+                self.record_samples();
             }
             self.second += step;
             if self.second % 120 == 0 {
@@ -91,6 +97,7 @@ impl RecordedCluster {
     fn refresh(&mut self) {
         let seen = Arc::make_mut(self.state.observation.as_mut().unwrap());
         (seen.at, seen.members) = (time(self.second), self.members.clone());
+        self.sampled = self.members.iter().take(self.max_sampled).cloned().map(Arc::new).collect();
         self.state.next_refresh = Some(time(self.second + 30));
         if self.second % 120 == 0 {
             let metrics = |member: &Member| {
@@ -105,44 +112,38 @@ impl RecordedCluster {
         self.watch.record(&self.state, &self.recorder);
     }
 
-    fn sample(&mut self) {
-        let sample = |member: &Member| {
-            let (id, second) = (member.droplet.id, self.second);
-            let (last, cpu) = (self.last_samples.get(&id), self.cpu_percent(id));
-            let scan = last.filter(|_| second % 4 > 0).map_or_else(|| Some(self.scan(id)), |last| last.scan.clone());
-            let disk = Disk {
-                path: "/".to_owned(),
-                used_bytes: 9e9,
-                available_bytes: 4e10,
-                inodes_percent: Some(6.0),
-                is_read_only: false,
-            };
-            let disks =
-                last.filter(|_| second % 20 > 0).map_or_else(|| Arc::new(vec![disk]), |last| last.disks.clone());
-            let sample = LiveSample::new(second, 864_000.0, scan, disks);
-            let small = [
-                Gauge::Steal,
-                Gauge::IoWait,
-                Gauge::CpuPressure,
-                Gauge::MemoryPressure,
-                Gauge::IoPressure,
-                Gauge::Load,
-            ];
-            let large =
-                [Gauge::Cpu, Gauge::Memory, Gauge::FreeMemory, Gauge::Inbound, Gauge::Outbound, Gauge::Connections];
-            let values = small.map(|it| (it, cpu / 50.0)).into_iter().chain(large.map(|it| (it, cpu.min(80.0))));
-            (id, values.fold(sample.with(Gauge::OomKills, 0.0), |sample, (gauge, value)| sample.with(gauge, value)))
-        };
-        self.last_samples = self.members.iter().map(sample).collect();
-        let update = |member: &Member| {
-            let samples = vec![self.last_samples[&member.droplet.id].clone()];
-            LiveUpdate { member: Arc::new(member.clone()), samples, error: None }
-        };
-        let batch = LiveBatch { second: self.second, updates: self.members.iter().map(update).collect() };
-        self.live.as_mut().unwrap().record(batch, &self.state, &self.recorder);
+    fn record_samples(&mut self) {
+        let mut updates = Vec::new();
+        for member in &self.sampled {
+            let sample = self.sample(member.droplet.id);
+            self.last_samples.insert(member.droplet.id, sample.clone());
+            updates.push(LiveUpdate { member: Arc::clone(member), samples: vec![sample], error: None });
+        }
+        self.live.as_mut().unwrap().record(LiveBatch { second: self.second, updates }, &self.state, &self.recorder);
     }
 
-    fn scan(&self, id: DropletId) -> Arc<Scan> {
+    fn sample(&self, id: DropletId) -> LiveSample {
+        let (second, last, cpu) = (self.second, self.last_samples.get(&id), self.cpu_percent(id));
+        let last_scan = last.and_then(|last| last.scan.as_ref());
+        let scan = last_scan.filter(|_| second % 4 > 0).cloned().unwrap_or_else(|| self.scan(id, last_scan));
+        let disk = || Disk {
+            path: "/".to_owned(),
+            used_bytes: 9e9,
+            available_bytes: 4e10,
+            inodes_percent: Some(6.0),
+            is_read_only: false,
+        };
+        let disks = last.filter(|_| second % 20 > 0).map_or_else(|| Arc::new(vec![disk()]), |last| last.disks.clone());
+        let sample = LiveSample::new(second, 864_000.0, Some(scan), disks);
+        let small =
+            [Gauge::Steal, Gauge::IoWait, Gauge::CpuPressure, Gauge::MemoryPressure, Gauge::IoPressure, Gauge::Load];
+        let large = [Gauge::Cpu, Gauge::Memory, Gauge::FreeMemory, Gauge::Inbound, Gauge::Outbound, Gauge::Connections];
+        let values = small.map(|it| (it, cpu / 50.0)).into_iter().chain(large.map(|it| (it, cpu.min(80.0))));
+        values.fold(sample.with(Gauge::OomKills, 0.0), |sample, (gauge, value)| sample.with(gauge, value))
+    }
+
+    /// The three busiest programs differ from the previous scan.
+    fn scan(&self, id: DropletId, previous: Option<&Arc<Scan>>) -> Arc<Scan> {
         let program = |name: &str, cpu_percent, memory_kib| ProgramUsage {
             name: name.into(),
             processes: 1,
@@ -152,10 +153,17 @@ impl RecordedCluster {
             started_s: 12,
             pid: 4711,
         };
+        let memory_kib = |rank: u32| 160_000 / rank + u32::from(rank <= 3 && self.second % 8 == 0);
         let usual =
-            (1..).zip(PROGRAMS).map(|(rank, name)| program(name, 24.0 / f64::from(rank * rank), 160_000 / rank));
+            (1..).zip(PROGRAMS).map(|(rank, name)| program(name, 24.0 / f64::from(rank * rank), memory_kib(rank)));
         let runaway = (self.runaway == Some(id)).then(|| program("convert", 71.0, 798_000));
-        Arc::new(Scan::new((self.second - 4, self.second), 2.0, true, usual.chain(runaway).collect(), None))
+        Arc::new(Scan::new(
+            (self.second - 4, self.second),
+            2.0,
+            true,
+            usual.chain(runaway).collect(),
+            previous.map(Arc::as_ref),
+        ))
     }
 
     /// A program runs away on the last clone, which then fails and is deleted. This takes ten minutes.
