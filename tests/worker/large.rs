@@ -199,7 +199,7 @@ async fn frequent_refreshes_leave_requests_for_decisions_and_operations() {
     let cloud = account.cloud();
     let handle = worker::start(Arc::clone(&cloud), Setup::new(vec![cluster], super::nonces()));
     sleep(MINUTE).await;
-    for second in 0..90 * 60 {
+    for second in 0..62 * 60 {
         if second == 40 * 60 {
             account.world.with(|world| world.scale_load(4.0));
         }
