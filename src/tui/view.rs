@@ -297,8 +297,8 @@ pub enum Effect {
     MoveLive(i64),
     /// Sets the seconds for each dot of live charts.
     ZoomLive(i64),
-    /// Opens the live page with the recorded samples of this second.
-    Play(i64),
+    /// Opens the live page with the recorded samples of this second, and selects this droplet.
+    Play(i64, Option<DropletId>),
     /// Sets the filter of the page.
     SetFilter(String),
     /// Sorts the droplets by this column, or reverses their order.

@@ -32,7 +32,7 @@ impl App {
                 }
                 Effect::SetCursor(at) => self.shared.settings.cursor = at,
                 Effect::MoveLive(seconds) => self.move_live(seconds),
-                Effect::Play(second) => self.play(second),
+                Effect::Play(second, droplet) => self.play(second, droplet),
                 Effect::ZoomLive(seconds) => self.change_live(|live, _| live.seconds_per_dot = seconds),
                 Effect::SetFilter(filter) => {
                     if let Some(page) = self.pages.last_mut() {

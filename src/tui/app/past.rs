@@ -1,6 +1,7 @@
 //! Passes the recording to the pages, and plays its live samples.
 
 use super::App;
+use crate::cluster::DropletId;
 use crate::findings::Level;
 use crate::tui::live::Live;
 use crate::tui::pages;
@@ -28,12 +29,12 @@ impl App {
     }
 
     /// Opens the live page with the recorded samples of a second. It logs in nowhere.
-    pub(super) fn play(&mut self, second: i64) {
+    pub(super) fn play(&mut self, second: i64, droplet: Option<DropletId>) {
         let context = self.context();
         let Some(live) = context.recorded.and_then(|past| Live::recorded(&past.live, second, context.cluster)) else {
             return self.toast(Level::Info, "No live values were recorded then");
         };
-        let selected = self.selected_droplet();
+        let selected = droplet.or_else(|| self.selected_droplet());
         self.shared.is_paused = true;
         self.present = Some(Present(self.shared.live.replace(live)));
         let view = pages::open(Tab::Live, &self.context(), selected);

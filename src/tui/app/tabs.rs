@@ -115,6 +115,7 @@ impl App {
             _ if !context.filter.is_empty() => ("clear filter", vec![Effect::SetFilter(String::new())]),
             [_] if context.settings.cursor.is_some() => ("now", vec![Effect::SetCursor(None)]),
             _ if self.has_details() => ("back", vec![Effect::Close]),
+            _ if self.present.is_some() => ("events", vec![Effect::OpenTab(Tab::Events)]),
             _ if !self.is_home() => home,
             [first] if first.tab == Tab::Account && context.state.clusters.is_empty() => return None,
             _ => context.cluster.group.as_ref().map(|_| ("back", self.toggle_account()))?,

@@ -144,10 +144,10 @@ impl EventsPage {
         subject(context, self.selected(context).as_deref())
     }
 
-    /// Returns the second of the recorded sample at the cursor.
-    fn recorded_second(&self, context: &Context) -> Option<i64> {
+    /// Returns the effect that plays the recorded sample at the cursor.
+    fn play(&self, context: &Context) -> Option<Effect> {
         let (droplet, at) = self.subject(context).filter(|_| context.settings.cursor.is_some())?;
-        Some(sample_near(context.recorded?, at, droplet)?.1.second)
+        Some(Effect::Play(sample_near(context.recorded?, at, droplet)?.1.second, droplet))
     }
 
     /// Draws all but the list of events, and returns its area.
@@ -189,7 +189,7 @@ impl EventsPage {
 
 impl View for EventsPage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
-        let play = self.recorded_second(context).map(|_| (KeyAction::Page("live"), "live then"));
+        let play = self.play(context).map(|_| (KeyAction::Page("live"), "live then"));
         let usual = [
             (KeyAction::Open, "details"),
             (KeyAction::Logs, "logs"),
@@ -209,7 +209,7 @@ impl View for EventsPage {
         match action {
             KeyAction::Open => Some(self.open_selected(context)),
             // Without a cursor, the key opens the present.
-            KeyAction::Page("live") => self.recorded_second(context).map(|second| vec![Effect::Play(second)]),
+            KeyAction::Page("live") => self.play(context).map(|effect| vec![effect]),
             KeyAction::Filter => Some(vec![Effect::Show(Box::new(Filter::new(context)))]),
             KeyAction::Left | KeyAction::Right => Some(self.move_cursor(self.cursor.moved(action, context), context)),
             _ => self.selection.handle_key(action, &ids).then(|| self.follow_selection(context)),

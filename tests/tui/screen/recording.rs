@@ -78,6 +78,22 @@ fn the_live_page_plays_a_recorded_moment_without_a_login_and_returns() {
 }
 
 #[test]
+fn a_played_moment_selects_its_droplet_and_leads_back_to_its_event() {
+    let mut screen = night(3, (120, 36));
+    screen.keys("/convert");
+    screen.press(KeyCode::Enter);
+    screen.press(KeyCode::Home);
+    let title = screen.text().split("web002 at ").nth(1).map(|rest| format!("web002 at {}", &rest[..8])).unwrap();
+    screen.keys("p");
+    screen.press(KeyCode::Enter);
+    assert!(screen.text().lines().take(3).any(|line| line.contains("› web002")), "{}", screen.text());
+    screen.press(KeyCode::Esc);
+    screen.press(KeyCode::Right);
+    screen.press(KeyCode::Esc);
+    screen.expect(&title);
+}
+
+#[test]
 fn the_report_has_the_events_the_droplets_the_gap_and_the_last_lines() {
     let mut screen = night(3, (120, 36));
     screen.keys("x");
