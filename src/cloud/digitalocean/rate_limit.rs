@@ -44,8 +44,7 @@ pub enum Admission {
 #[derive(Debug)]
 pub struct RateLimiter {
     hour_limit: u32,
-    minute_limit: u32,
-    least_minute_limit: u32,
+    configured_minute_limit: u32,
     /// When each request of the last hour was sent.
     sent: VecDeque<Duration>,
     total: u64,
@@ -61,8 +60,7 @@ impl RateLimiter {
     pub fn new(hour_limit: u32, minute_limit: u32) -> Self {
         Self {
             hour_limit,
-            minute_limit,
-            least_minute_limit: minute_limit,
+            configured_minute_limit: minute_limit,
             sent: VecDeque::new(),
             total: 0,
             in_flight: 0,
@@ -79,7 +77,7 @@ impl RateLimiter {
             return Admission::Paused(until.saturating_sub(now));
         }
         let (hour_reserve, minute_reserve) = match priority {
-            Priority::Low => (self.hour_limit / 50, Usage::minute_reserve(self.minute_limit)),
+            Priority::Low => (self.hour_limit / 50, Usage::minute_reserve(self.minute_limit())),
             Priority::Normal => (0, 0),
         };
         if self.hour_left(now) <= hour_reserve {
@@ -89,7 +87,7 @@ impl RateLimiter {
             }
             self.others_expire_at = now.saturating_add(PROBE_INTERVAL);
         }
-        let minute_limit = self.minute_limit - minute_reserve;
+        let minute_limit = self.minute_limit() - minute_reserve;
         if self.sent_within(MINUTE, now) >= minute_limit {
             let oldest = self.sent.len().saturating_sub(minute_limit as usize);
             let free_at = self.sent.get(oldest).map_or(now, |at| *at + MINUTE + MARGIN);
@@ -106,12 +104,11 @@ impl RateLimiter {
         self.in_flight = self.in_flight.saturating_sub(1);
     }
 
-    /// Updates the limits from the headers of a response, before its request is finished.
+    /// Updates the hour's limit from the headers of a response, before its request is finished.
     pub fn update(&mut self, now: Duration, limit: Option<u32>, left: Option<u32>, reset: Option<Duration>) {
         self.forget_old(now);
         if let Some(limit) = limit.filter(|limit| *limit > 0) {
             self.hour_limit = limit;
-            self.minute_limit = self.least_minute_limit.max(limit / HOUR_LIMIT_PER_MINUTE_LIMIT);
         }
         let Some(left) = left else { return };
         // The server may not have counted the other requests in flight yet.
@@ -139,12 +136,19 @@ impl RateLimiter {
         let usage = Usage {
             hour_limit: self.hour_limit,
             hour_left,
-            minute_limit: self.minute_limit,
-            minute_left: self.minute_limit.saturating_sub(self.sent_within(MINUTE, now)),
+            minute_limit: self.minute_limit(),
+            minute_left: self.minute_limit().saturating_sub(self.sent_within(MINUTE, now)),
             sent: self.total,
             paused_until: None,
         };
         (usage, requested.max(used_up).filter(|pause| !pause.is_zero()))
+    }
+
+    /// The default rises with the hour's limit. Any other value was chosen on purpose.
+    fn minute_limit(&self) -> u32 {
+        let limit = self.configured_minute_limit;
+        let is_default = limit == Usage::default().minute_limit;
+        if is_default { limit.max(self.hour_limit / HOUR_LIMIT_PER_MINUTE_LIMIT) } else { limit }
     }
 
     fn hour_left(&self, now: Duration) -> u32 {
@@ -240,6 +244,15 @@ mod tests {
             let mut limiter = rate_limiter();
             limiter.update(at(0), Some(hour), Some(hour), None);
             assert_eq!(limiter.usage(at(0)).0.minute_left, minute);
+        }
+    }
+
+    #[test]
+    fn a_chosen_limit_for_the_minute_stays() {
+        for (hour, chosen) in [(5000, 100), (20_000, 100), (20_000, 300)] {
+            let mut limiter = RateLimiter::new(5000, chosen);
+            limiter.update(at(0), Some(hour), Some(hour), None);
+            assert_eq!(limiter.usage(at(0)).0.minute_left, chosen);
         }
     }
 
