@@ -41,6 +41,14 @@ fn night(droplets: usize, size: (u16, u16)) -> Screen {
     screen
 }
 
+fn night_at_the_runaway() -> Screen {
+    let mut screen = night(3, (120, 36));
+    screen.keys("/convert");
+    screen.press(KeyCode::Enter);
+    screen.press(KeyCode::Home);
+    screen
+}
+
 #[test]
 fn a_lost_clone_has_a_lane_its_programs_and_its_last_lines_at_every_size() {
     for droplets in [3, 12, 300] {
@@ -60,10 +68,7 @@ fn a_lost_clone_has_a_lane_its_programs_and_its_last_lines_at_every_size() {
 
 #[test]
 fn the_live_page_plays_a_recorded_moment_without_a_login_and_returns() {
-    let mut screen = night(3, (120, 36));
-    screen.keys("/convert");
-    screen.press(KeyCode::Enter);
-    screen.press(KeyCode::Home);
+    let mut screen = night_at_the_runaway();
     let mut tasks = screen.keys("p");
     snapshot("recording_played", &screen);
     tasks.extend(screen.keys("d"));
@@ -79,10 +84,7 @@ fn the_live_page_plays_a_recorded_moment_without_a_login_and_returns() {
 
 #[test]
 fn a_played_moment_selects_its_droplet_and_leads_back_to_its_event() {
-    let mut screen = night(3, (120, 36));
-    screen.keys("/convert");
-    screen.press(KeyCode::Enter);
-    screen.press(KeyCode::Home);
+    let mut screen = night_at_the_runaway();
     let title = screen.text().split("web002 at ").nth(1).map(|rest| format!("web002 at {}", &rest[..8])).unwrap();
     screen.keys("p");
     screen.press(KeyCode::Enter);

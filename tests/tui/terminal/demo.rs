@@ -172,12 +172,17 @@ fn autoscaling_is_paused_from_the_palette_during_an_operation() {
     pty.expect("Autoscaling is paused until");
 }
 
-#[test]
-fn the_night_shows_why_a_deleted_clone_failed_and_leaves_no_file() {
+/// Also returns its folder for temporary files.
+fn start_night() -> (Pty, tempfile::TempDir) {
     let folder = tempfile::tempdir().unwrap();
     let mut command = demo(&["--scenario", "night"]);
     command.env("TMPDIR", folder.path());
-    let mut pty = Pty::start(command, (120, 36));
+    (Pty::start(command, (120, 36)), folder)
+}
+
+#[test]
+fn the_night_shows_why_a_deleted_clone_failed_and_leaves_no_file() {
+    let (mut pty, folder) = start_night();
     for text in ["CPU of each droplet", "✗", "│ convert ", "no free worker"] {
         pty.expect(text);
     }
@@ -189,10 +194,7 @@ fn the_night_shows_why_a_deleted_clone_failed_and_leaves_no_file() {
 
 #[test]
 fn a_night_that_is_interrupted_before_it_opens_leaves_no_file() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut command = demo(&["--scenario", "night"]);
-    command.env("TMPDIR", folder.path());
-    let mut pty = Pty::start(command, (120, 36));
+    let (mut pty, folder) = start_night();
     let files = || std::fs::read_dir(folder.path()).unwrap().count();
     pty.wait_for("the night starts", |_| files() > 0);
     pty.keys("\x03");
