@@ -26,7 +26,7 @@ fn main() -> io::Result<()> {
     let recording_time = record_night((10, MAX_STREAMS), night.path())?;
     let [in_week, alone] = [open(week.path())?, open(night.path())?];
     println!("opening a night of the week: {:.2} × that night alone ({alone:.0?})", in_week.div_duration_f64(alone));
-    // The service logs in to only some of them. The second row shows the growth without that limit.
+    // The second row shows the growth without the limit on logins.
     for sampled in [MAX_STREAMS, 100] {
         let large = tempfile::tempdir()?;
         let large_time = record_night((100, sampled), large.path())?;

@@ -273,7 +273,7 @@ fn read_timing(input: &mut Input<'_>) -> Timing {
         };
     }
     timing! {
-        poll from SECOND to HOUR: "How often droplets and load balancer are refreshed. While requests run short, at most every 30s."
+        poll from SECOND to HOUR: "How often droplets and load balancer are refreshed. At most every 30s while few API requests are left."
         metrics_step from SECOND to HOUR: "The interval between two samples of the API. Metrics are refreshed at this interval."
         metrics_window from SECOND to DAY: "Metrics are averaged over this period. It must be at least twice `metrics_step`."
         metrics_silent from SECOND to DAY: "Report a droplet that has sent no metrics for this long."
