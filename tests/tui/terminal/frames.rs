@@ -68,28 +68,26 @@ fn pause(pty: &mut Pty) {
 
 #[test]
 fn every_frame_is_complete() {
-    let (mut pty, journal) = start(Role::Restless);
-    pty.wait_for("some frames", |_| ticks(&journal) > 50);
+    let (mut pty, _journal) = start(Role::Restless);
+    pty.wait_for("some frames", |pty| pty.count(BEGIN) > 10);
     pty.keys("q");
     pty.wait_for_end();
     pty.assert_restored();
     let (started, ended) = (pty.count(BEGIN), pty.count(END));
-    assert!(started > 10);
     assert_eq!(ended, started + 1, "restoring the terminal ends another one");
     assert_eq!(pty.count("\x1b[6n"), 0, "the terminal is never queried");
 }
 
 #[test]
 fn a_frame_is_one_write() {
-    let (mut pty, journal) = start(Role::Drifting);
+    let (mut pty, _journal) = start(Role::Drifting);
     for (columns, rows) in [(300, 100), (80, 24), (500, 200)] {
         resize(&mut pty, columns, rows);
-        let begin = ticks(&journal);
-        pty.wait_for("small frames", |_| ticks(&journal) > begin + 20);
+        let begin = pty.count(BEGIN);
+        pty.wait_for("small frames", |pty| pty.count(BEGIN) > begin + 10);
     }
     pause(&mut pty);
     let frames = pty.count(BEGIN);
-    assert!(frames > 30, "{frames}");
     let Some(writes) = pty.writes_of(INTERFACE) else {
         println!("this system does not count the writes of a thread");
         return;
