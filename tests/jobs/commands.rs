@@ -27,6 +27,7 @@ pub fn program(home: &Path, api: &Api, arguments: &[&str]) -> Command {
 
 fn run(home: &Path, api: &Api, line: &str) -> (i32, Value) {
     let output = program(home, api, &line.split(' ').collect::<Vec<_>>()).output().unwrap();
+    println!("$ dropscale {line}\n{}", String::from_utf8_lossy(&output.stderr));
     (output.status.code().unwrap(), serde_json::from_slice(&output.stdout).unwrap())
 }
 
@@ -188,7 +189,9 @@ fn plans_describe_what_happens_to_workers() {
 fn deploy_and_a_rehearsal_succeed() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
     api.world.with(|world| world.add_snapshot("next", Flaw::None));
-    let settings = format!("{QUICK}\ntarget.cpu = 60\nclone = {{ drain = 'true', check = 'true' }}");
+    // An idle report in the second of the boot does not count. The few attempts of a rehearsal must outlast that second.
+    let timing = QUICK.replace("'50ms'", "'500ms'");
+    let settings = format!("{timing}\ntarget.cpu = 60\nclone = {{ drain = 'true', check = 'true' }}");
     fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
     for line in ["deploy next --yes", "doctor --rehearse --yes"] {
         let (code, document) = run(home.path(), &api, line);
