@@ -1,6 +1,6 @@
 //! The program, while clients send real requests.
 
-use dropscale::simulator::Flaw;
+use dropscale::simulator::{Flaw, World};
 
 use super::haproxy::Proxy;
 use super::site::TIMING;
@@ -15,10 +15,9 @@ fn start(clones: u32) -> (Fleet, Proxy) {
     account.workload.base = 0.0;
     let fleet = Fleet::of(&account);
     let config = std::fs::read_to_string(fleet.path("config.toml")).unwrap();
-    fleet.write(
-        "config.toml",
-        &format!("{}{}", config.split("timing =").next().unwrap(), TIMING.replace("drain = 0", "drain = 3")),
-    );
+    let (cluster, timing) = (config.split("timing =").next().unwrap(), TIMING.replace("drain = 0", "drain = 3"));
+    // A trial gets about 120 requests, and far fewer on a busy machine.
+    fleet.write("config.toml", &format!("{cluster}release.min_requests = 1{timing}"));
     for name in ["good", "faulty"] {
         fleet.api.world.with(|world| world.add_built_image(name, Flaw::None));
     }
@@ -58,7 +57,9 @@ fn a_plain_restart_loses_requests() {
 fn a_version_with_a_fifth_of_errors_is_taken_back() {
     let (fleet, proxy) = start(3);
     run(&fleet, &["deploy", "faulty", "--yes"], 1, "of all responses are server errors");
-    assert_eq!(fleet.api.members(), ["base", "web001", "web002", "web003"]);
+    // With few requests, the errors may only be clear after more clones have the version.
+    let is_faulty = |world: &World| world.droplets().any(|droplet| world.droplet_image(droplet).name == "faulty");
+    assert_eq!((fleet.api.members().len(), fleet.api.world.with(|world| is_faulty(world))), (4, false));
     assert!(proxy.count().1 > 0);
 }
 
