@@ -11,6 +11,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use dropscale::simulator::{ApiError, ApiFault};
+use rustix::io::retry_on_intr;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -90,10 +91,13 @@ impl Service {
     /// Waits until systemd is sent this message.
     fn wait_for_systemd(&self, message: &str) {
         let mut buffer = [0; 256];
-        while {
-            let length = self.systemd.recv(&mut buffer).unwrap();
-            !std::str::from_utf8(&buffer[..length]).unwrap().lines().any(|line| line == message)
-        } {}
+        loop {
+            // A signal ends a wait that has a timeout, and the programs of other tests send one when they exit.
+            let length = retry_on_intr(|| rustix::io::read(&self.systemd, &mut buffer)).unwrap();
+            if std::str::from_utf8(&buffer[..length]).unwrap().lines().any(|line| line == message) {
+                return;
+            }
+        }
     }
 
     fn signal(&self, signal: Signal) {
