@@ -16,7 +16,7 @@ fn append(fleet: &Fleet, name: &str, text: &str) {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-fn files_in_different_time_zones_are_merged_by_utc() {
+fn files_in_different_time_zones_are_printed_in_utc() {
     let fleet = Fleet::start(1);
     let line = |seconds, hours, text| {
         let at = Timestamp::now() - SignedDuration::from_secs(seconds);
@@ -25,10 +25,11 @@ fn files_in_different_time_zones_are_merged_by_utc() {
     fleet.write("base/app.log", &(line(900, 9, "old") + &line(40, 9, "one") + &line(10, 9, "four\x1b]0;")));
     fleet.write("web001/app.log", &line(20, -5, "three"));
     fleet.write("web001/it's $new.log", &(line(30, 0, "ERROR two") + "  at main\n"));
-    // On a busy machine, one login can be more than a second later than the other.
-    fleet.run(&["run", "--", "true"]);
     let (code, out, err) = fleet.run(&["logs"]);
-    let lines: Vec<&str> = out.lines().map(|line| line.split_once("Z ").unwrap().1).collect();
+    let mut lines: Vec<(&str, &str)> = out.lines().map(|line| line.split_once("Z ").unwrap()).collect();
+    // A login can take more than a second longer than the other. The wait for it is tested in virtual time.
+    lines.sort_by_key(|(time, _)| *time);
+    let lines: Vec<&str> = lines.into_iter().map(|(_, text)| text).collect();
     let expected = [
         "base   app.log: one",
         "web001 it's $new.log: ERROR two",
