@@ -1,13 +1,12 @@
 //! `deploy`: releases a new version to all clones, and waits until that has ended. Any machine that scales the cluster continues if this
 //! one stops.
 
-use crate::cluster::last;
-use crate::logs::Severity;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use serde_json::{Value, json};
 
 use super::scale::{CONFIRMED, Preview, reporter};
-use crate::cluster::{Droplet, Image, Observation};
+use crate::cluster::{Droplet, Image, Observation, last};
+use crate::logs::Severity;
 use crate::observe::find_image;
 use crate::policy::{NotReleased, Refusal};
 use crate::program::Stream;
@@ -76,7 +75,7 @@ pub async fn run(args: &DeployArgs, flags: DeployFlags, session: &Session, conso
     if flags.keep_logs {
         session.last_words.start_collecting();
     }
-    let result = Box::pin(release(args, flags.renew, session, console)).await;
+    let result = Box::pin(release(args, flags, session, console)).await;
     for words in session.last_words.take() {
         let errors: Vec<&str> = words.lines().filter(|line| Severity::of_text(line) == Severity::Error).collect();
         let lines = last(&errors, MAX_ERROR_LINES).iter().map(|line| format!("\n  {}", safe(line, console.style)));
@@ -85,11 +84,11 @@ pub async fn run(args: &DeployArgs, flags: DeployFlags, session: &Session, conso
     result
 }
 
-async fn release(args: &DeployArgs, renews: bool, session: &Session, console: Console) -> Result<Exit, Failure> {
-    let command = DeployCommand { args, session, console };
+async fn release(args: &DeployArgs, flags: DeployFlags, session: &Session, console: Console) -> Result<Exit, Failure> {
+    let command = DeployCommand { args, flags, session, console };
     let mut controller = session.scaling_controller();
     let observation = controller.read_for_release().await?;
-    let deployment = command.read_request(renews, &observation).await?;
+    let deployment = command.read_request(&observation).await?;
     let mut deployment = command.offer_retirement(deployment, &observation);
     let base = &observation.require_base(session.spec()).map_err(Refusal::from)?.droplet;
     let plan = match command.plan(&deployment, &observation) {
@@ -116,13 +115,14 @@ async fn release(args: &DeployArgs, renews: bool, session: &Session, console: Co
 
 struct DeployCommand<'a> {
     args: &'a DeployArgs,
+    flags: DeployFlags,
     session: &'a Session,
     console: Console,
 }
 
 impl DeployCommand<'_> {
     /// Returns what the arguments ask for.
-    async fn read_request(&self, renews: bool, observation: &Observation) -> Result<Deployment, Failure> {
+    async fn read_request(&self, observation: &Observation) -> Result<Deployment, Failure> {
         let (args, spec, size) = (self.args, self.session.spec(), self.args.size.as_deref());
         let running =
             Deployment::resume(observation).filter(|running| size.is_none_or(|size| size == running.version().size));
@@ -138,12 +138,12 @@ impl DeployCommand<'_> {
                 Deployment::of(&image.map_err(|_| no_snapshot(name, observation))?, size, observation, spec)?
             }
             (None, Some(running)) => running,
-            (None, None) if renews => {
+            (None, None) if self.flags.renew => {
                 Deployment::of(observation.require_snapshot(spec).map_err(Refusal::from)?, size, observation, spec)?
             }
             (None, None) => Deployment::of_new_snapshot(size, observation, spec)?,
         };
-        let deployment = if renews { deployment.renewing() } else { deployment };
+        let deployment = if self.flags.renew { deployment.renewing() } else { deployment };
         Ok(Deployment { is_strict: args.strict, ..deployment }.with_options(args.extra, args.retire_base))
     }
 
@@ -154,7 +154,7 @@ impl DeployCommand<'_> {
 
     /// Asks in a terminal whether a clone should take the place of a base droplet with another version.
     fn offer_retirement(&self, deployment: Deployment, observation: &Observation) -> Deployment {
-        let Self { args, session, console } = *self;
+        let Self { args, session, console, .. } = *self;
         let may_ask = console.can_ask && !args.yes && !session.dry_run && !session.config.read_only;
         let policy = session.policy().in_force(observation);
         let question = "The base droplet would go on serving another version. Let a clone take its place?";
@@ -220,7 +220,8 @@ impl DeployCommand<'_> {
             || "the release has not started".to_owned(),
             |running| {
                 let back = if running.is_judged() { ". To go back, run `dropscale deploy --undo`" } else { "" };
-                format!("the release has not ended: {}{back}", running.continuation())
+                let logs = if self.flags.keep_logs { ". To keep logs, pass --keep-logs again" } else { "" };
+                format!("the release has not ended: {}{logs}{back}", running.continuation())
             },
         );
         Err(Failure::new(exit, safe(&format!("{why}. {}", capitalize(&rest)), self.console.style)))

@@ -53,14 +53,15 @@ fn only_snapshots_of_earlier_releases_are_named_for_deletion() {
 
 #[test]
 fn a_signal_ends_the_command_and_says_how_to_go_on() {
-    for signal in [Signal::INT, Signal::TERM] {
+    for (signal, flag) in [(Signal::INT, ""), (Signal::TERM, " --keep-logs")] {
         let site = Site::new(1, "");
-        let mut deploy = site.start("deploy a --yes");
+        let mut deploy = site.start(&format!("deploy a --yes{flag}"));
         deploy.wait_for("Starting");
         kill_process(Pid::from_child(&deploy.child), signal).unwrap();
         let ended = deploy.end();
         assert_eq!(ended.code, Some(1), "{}", ended.text);
         ended.says("`dropscale deploy --undo`").says("`dropscale deploy a` has to continue");
+        assert_eq!(ended.text.contains("--keep-logs"), !flag.is_empty(), "{}", ended.text);
         assert!(site.versions().contains(&"snap".to_owned()));
     }
 }
