@@ -43,7 +43,7 @@ impl Waiting {
 
 fn slow_account() -> (Api, Arc<SkippingClock>) {
     let (mut scenario, clock) = (scenario(1, 0.25), SkippingClock::late_by(CREATION_TIME));
-    scenario.boot.time = CREATION_TIME;
+    (scenario.boot.time, scenario.boot.jitter) = (CREATION_TIME, 0.0);
     (Api::serve(SharedWorld::new(&scenario, 1, clock.clone()).unwrap()), clock)
 }
 
