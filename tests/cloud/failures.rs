@@ -90,8 +90,8 @@ async fn a_hanging_server_causes_a_timeout() {
     let half = |_: &Asked, _| Reply::Raw(b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{".to_vec());
     for server in [Server::start(headless), Server::start(half)] {
         let mut options = server.options();
-        options.timeout = Duration::from_millis(60);
-        options.create_timeout = Duration::from_millis(60);
+        options.timeout = Duration::from_secs(1);
+        options.create_timeout = Duration::from_secs(1);
         options.retry.max_attempts = 2;
         let client = Client::new(options).unwrap();
         let error = client.account().await.unwrap_err();
