@@ -14,7 +14,8 @@ use super::{program, quick_config, terminate};
 use crate::jobs;
 use crate::simulated_api::{Api, SkippingClock, scenario};
 
-const CREATION_TIME: Duration = Duration::from_secs(600);
+/// Shorter than `metrics_silent`, which counts from the start of the creation.
+const CREATION_TIME: Duration = Duration::from_secs(300);
 
 /// A running command.
 struct Waiting {
