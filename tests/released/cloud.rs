@@ -16,11 +16,12 @@ use crate::release::driver::MINUTE;
 use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP, by_hand};
 use crate::scaling::late::LATE;
 
-const RELEASES: [(&str, &str); 4] = [
+const RELEASES: [(&str, &str); 5] = [
     ("2f7c62e", include_str!("2f7c62e/cloud.toml")),
     ("b6bcf51", include_str!("b6bcf51/cloud.toml")),
     ("7f3c787", include_str!("7f3c787/cloud.toml")),
     ("4f3f7fc", include_str!("4f3f7fc/cloud.toml")),
+    ("1e8ab29", include_str!("1e8ab29/cloud.toml")),
 ];
 
 /// What a killed operation leaves: a clone with these tags, and tags on the base droplet.
@@ -135,4 +136,18 @@ async fn clones_that_the_journal_of_2f7c62e_names_are_adopted_once() {
     let before = bench.mutations().len();
     controller(true).evaluate().await.unwrap();
     assert_eq!(bench.mutations().len(), before, "a person has disowned it");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_that_a_reboot_of_1e8ab29_has_left_outside_is_put_back() {
+    let bench = Bench::new("");
+    bench.by_hand("web001", |world, id| {
+        for tag in ["dropscale-rolling", "dropscale-rebooting"] {
+            world.create_tag(tag).and(world.tag_droplet(tag, id)).unwrap();
+        }
+        world.detach_by_hand(id);
+    });
+    bench.settle().await;
+    bench.check_settled("reboot");
+    assert_eq!(bench.names(), ["web001"]);
 }
