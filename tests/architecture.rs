@@ -44,7 +44,7 @@ fn imports_point_one_way() {
         let own = place(module).unwrap_or_else(|| unreachable!("docs/architecture.md has no module {module}"));
         let code = text.split("#[cfg(test)]").next().unwrap();
         // What has moved can still be found in its old place.
-        let code = code.replace("#[doc(hidden)]\npub use crate::", "");
+        let code = code.replace("#[doc(hidden)]\npub use crate::", "").replace("pub use crate::compat::", "");
         for import in code.split("crate::").skip(1) {
             let import = import.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap();
             assert!(place(import).is_some_and(|place| place <= own), "{file} imports {import}");

@@ -1,9 +1,10 @@
 //! The interface to a cloud: the trait [`Cloud`] and its errors. `digitalocean` implements it over HTTP, and `simulator`
-//! in memory. `consistent` wraps either, so that reads show the writes before them.
+//! in memory. `consistent` wraps either, so that reads show the writes before them. The program uses them as trait objects (`dynamic`).
 
 mod clock;
 mod consistent;
 pub mod digitalocean;
+mod dynamic;
 mod error;
 mod recent_requests;
 mod request;
@@ -15,6 +16,7 @@ use std::time::Duration;
 
 pub use clock::{Clock, ServerClock, SystemClock, WrongClock};
 pub(crate) use consistent::ConsistentCloud;
+pub(crate) use dynamic::DynCloud;
 pub use error::{CloudError, CloudErrorKind};
 #[doc(hidden)]
 pub use recent_requests::RecentRequests as RequestLog;

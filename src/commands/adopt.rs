@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::find::find_member;
 use super::scale::confirm;
 use super::text::{self, TextTable, plain};
-use crate::cloud::{ApiRequest, Cloud};
+use crate::cloud::{ApiRequest, DynCloud};
 use crate::cluster::{ClusterSpec, Droplet, Member, Observation, Role, clone_number, elapsed, format_duration, plural};
 use crate::policy::Refusal;
 use crate::program::console::{Console, Ink, Style, safe};

@@ -10,7 +10,8 @@ use crate::program::auto::AutoResult;
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::json;
-use crate::program::session::{ApiController, Session};
+use crate::program::session::Session;
+use crate::worker::ClusterController;
 use crate::worker::Evaluation;
 
 /// Runs the command.
@@ -32,7 +33,7 @@ impl AutoRun {
     /// Runs the operation that is due, or plans it if nothing may be changed.
     async fn new(
         evaluation: Evaluation,
-        controller: ApiController,
+        controller: ClusterController,
         session: &Session,
         console: Console,
     ) -> Result<Self, Failure> {

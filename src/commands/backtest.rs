@@ -15,7 +15,7 @@ use crate::backtest::savings::{assumed_policy, mean_price};
 use crate::backtest::{ReplayOutcome, Traffic, chart};
 use crate::cluster::{Metric, Observation, Price, Sample, Series, format_duration, plural};
 use crate::config::{self, Environment};
-use crate::observe::{PastTraffic, read_past_traffic};
+use crate::observe::{PastTraffic, read_traffic};
 use crate::policy::{ForecastMode, Policy, Refusal};
 use crate::program::console::{Console, Ink, Style, safe};
 use crate::program::exit::{Exit, Failure};
@@ -161,7 +161,7 @@ fn split(samples: &[Sample], days: u32) -> (Vec<Sample>, Option<Traffic>) {
 /// Reads the cluster and its past traffic.
 async fn observe(subject: Subject<'_>, range: Duration) -> Result<(Observation, PastTraffic), Failure> {
     let observation = subject.read(false).await?;
-    let past = read_past_traffic(subject.client(), &observation, subject.spec(), range).await?;
+    let past = read_traffic(subject.client(), &observation, subject.spec(), range).await?;
     Ok((observation, past))
 }
 

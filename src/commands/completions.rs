@@ -9,7 +9,7 @@ use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell}
 use tokio::time::timeout;
 
 use super::find::UNHEALTHY;
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cloud::digitalocean::{Client, ClientOptions};
 use crate::cluster::Role;
 use crate::commands::line;

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use serde_json::{Value, json};
 
-use crate::cloud::{Cloud, CloudErrorKind};
+use crate::cloud::{CloudErrorKind, DynCloud};
 use crate::cluster::{Bill, Resources, plural};
 use crate::program::console::{Console, Ink, safe};
 use crate::program::exit::{Exit, Failure};

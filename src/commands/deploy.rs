@@ -18,6 +18,7 @@ use crate::release::{Deployment, ReleaseProgress, Rollout, describe_end, unused_
 use crate::scaling::{Change, OperationKind, Plan, PlannedDroplets};
 use crate::setup::{SetupError, SnapshotTaker};
 use crate::text::capitalize;
+use crate::worker::cancelled_by;
 use crate::worker::{ReleaseEnd, ReleaseError};
 
 /// The arguments of `deploy`.
@@ -108,7 +109,8 @@ async fn release(args: &DeployArgs, flags: DeployFlags, session: &Session, conso
         signals.receive().await;
         console.note("Stopping");
     };
-    let end = controller.release(&deployment, &|text| command.say(text), reporter(console), stop).await;
+    let say = |text: &str| command.say(text);
+    let end = cancelled_by(stop, |stop| controller.release(&deployment, &say, reporter(console), stop)).await;
     session.flush_journal(console);
     command.conclude(end, &deployment)
 }

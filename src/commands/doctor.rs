@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::operator::Operator;
 use super::scale::{confirm, result};
 use super::{rehearse, text};
-use crate::cloud::{Cloud, CloudErrorKind};
+use crate::cloud::{CloudErrorKind, DynCloud};
 use crate::cluster::{Observation, plural};
 use crate::config::{Origin, Receiver};
 use crate::doctor::{Diagnosis, Facts, MissingScopes, Program, Topic, check_by_login, check_databases, diagnose};

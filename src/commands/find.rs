@@ -6,7 +6,7 @@ use futures::stream::{self, Stream};
 use jiff::Timestamp;
 use tokio::time::sleep;
 
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cluster::{DropletId, Health, Member, Observation, Problem, Role, short_list};
 use crate::config::When;
 use crate::policy::Schedule;

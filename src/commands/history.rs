@@ -18,12 +18,12 @@ use tokio::time::{sleep, timeout};
 use super::find::find_start;
 use super::text::TextTable;
 use crate::cloud::digitalocean::{Client, ClientOptions};
-use crate::cloud::{Cloud, CloudError, CloudErrorKind, DropletAction};
+use crate::cloud::{CloudError, CloudErrorKind, DropletAction, DynCloud};
 use crate::cluster::{DropletId, ReleaseRecord, ScalingRecord, format_duration, plural};
 use crate::config::{self, Config, Environment, Moment, When};
 use crate::findings::Level;
 use crate::journal::{self, Record, RecordKind, SERVICE_FOLDER, Tail};
-use crate::observe::{MetricSelection, Observer};
+use crate::observe::{ClusterObserver, MetricSelection};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::options::{Global, OutputFormat};
@@ -240,7 +240,7 @@ async fn read_cloud(
     let tags = if droplets.is_err() { tags? } else { or_nothing(tags, "no scalings of other machines", console) };
     let mut releases = Ok(Vec::new());
     if tags.iter().any(|tag| ReleaseRecord::parse(&spec.clone_prefix, &tag.name).is_some()) {
-        let mut observer = Observer::new(client, Arc::clone(spec), MetricSelection::default());
+        let mut observer = ClusterObserver::new(client, Arc::clone(spec), MetricSelection::default());
         releases = in_time(Box::pin(observer.read())).await.map(|observation| PastRelease::all(&observation));
     }
     Ok(CloudHistory {

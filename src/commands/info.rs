@@ -4,7 +4,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use serde_json::json;
 
 use super::{Global, text};
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::config::{Environment, Flags, ProgramConfig};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};

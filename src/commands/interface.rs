@@ -10,7 +10,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
-use crate::cloud::Cloud;
+use crate::cloud::digitalocean::Client;
 use crate::cluster::Group;
 use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, ProgramConfig, current_value};
 use crate::program::cluster_flags::ClusterFlags;
@@ -264,7 +264,7 @@ pub fn runtime() -> Result<Runtime, Failure> {
 }
 
 /// Starts the worker on its runtime.
-pub fn start<C: Cloud>(runtime: &Runtime, cloud: Arc<C>, setup: Setup) -> Handle {
+pub fn start(runtime: &Runtime, cloud: Arc<Client>, setup: Setup) -> Handle {
     let _context = runtime.enter();
     worker::start(cloud, setup)
 }

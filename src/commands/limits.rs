@@ -10,7 +10,7 @@ use super::operator::Operator;
 use super::pause::report;
 use super::scale::{CONFIRMED, Preview, exit_code, result};
 use super::text::next_limits;
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cluster::{Observation, TemporaryLimits};
 use crate::config::{Moment, When};
 use crate::policy::Limits;

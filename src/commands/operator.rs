@@ -2,16 +2,18 @@
 
 use std::sync::Arc;
 
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 use super::scale::{exit_code, outcome, reporter};
 use crate::cluster::{DropletId, Observation};
 use crate::next::{Goal, Obstacle, allows_next};
 use crate::program::console::{Console, safe};
 use crate::program::exit::{Exit, Failure};
-use crate::program::session::{ApiController, Session};
+use crate::program::session::Session;
 use crate::program::signals::{ABANDONED, Signals};
 use crate::scaling::{Change, CloneProgress, OperationKind, OperationState, Order, Outcome, Phase, Reporter};
+use crate::worker::ClusterController;
 use crate::worker::{Driver, Evaluation, Halt};
 
 const STOPPED_CREATION: &str = "exited while DigitalOcean was still creating the clone";
@@ -19,7 +21,7 @@ const STOPPED_REMOVAL: &str = "exited before the removal was complete. `dropscal
 
 /// Pursues the goals of a command.
 pub struct Operator<'a> {
-    pub controller: ApiController,
+    pub controller: ClusterController,
     pub signals: Signals,
     /// The first clone that was created, with its name.
     pub created: watch::Sender<Option<(DropletId, String)>>,
@@ -31,7 +33,7 @@ pub struct Operator<'a> {
 
 impl<'a> Operator<'a> {
     /// From now on, signals interrupt operations instead of ending the program.
-    pub fn new(controller: ApiController, session: &'a Session, console: Console) -> Result<Self, Failure> {
+    pub fn new(controller: ClusterController, session: &'a Session, console: Console) -> Result<Self, Failure> {
         let (signals, created) = (Signals::listen()?, watch::Sender::new(None));
         Ok(Self { controller, signals, created, observation: None, session, console })
     }
@@ -115,10 +117,10 @@ impl<'a> Operator<'a> {
         known: Option<&Arc<Observation>>,
         stopped: &str,
     ) -> Result<Vec<OperationState>, Failure> {
-        let (stop, report, session, console) = (Notify::new(), self.reporter(), self.session, self.console);
+        let (stop, report, session, console) = (CancellationToken::new(), self.reporter(), self.session, self.console);
         let flags = &session.command_flags;
         let say = |text: &str| console.note(&safe(&flags.complete(text), console.style));
-        let mut driver = Driver::new(&mut self.controller, &say, report, stop.notified()).knowing(known.cloned());
+        let mut driver = Driver::new(&mut self.controller, &say, report, stop.clone()).knowing(known.cloned());
         let ended = self.signals.guard(driver.pursue(goal), &stop, console).await;
         self.observation = driver.observation.take();
         drop(driver);

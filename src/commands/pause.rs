@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::find::note_meaning;
 use super::text;
-use crate::cloud::{ApiRequest, Cloud};
+use crate::cloud::{ApiRequest, DynCloud};
 use crate::cluster::{DropletId, Pause, elapsed, format_duration};
 use crate::config::{Moment, TimeUse, When};
 use crate::policy::Refusal;

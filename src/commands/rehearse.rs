@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use super::operator::Operator;
 use super::scale::{CONFIRMED, Preview, exit_code, outcome};
 use super::text::{TextTable, plain};
-use crate::cloud::{Cloud, DropletAction};
+use crate::cloud::{DropletAction, DynCloud};
 use crate::cluster::{DropletId, Price, format_duration};
 use crate::doctor::rehearse::{Durations, Step, Timeout, compare, measure_droplet, measure_phases, measure_tag};
 use crate::doctor::report::{ApiReport, LagMeter};

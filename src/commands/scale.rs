@@ -16,12 +16,13 @@ use crate::policy::Refusal;
 use crate::program::console::{Console, Ink, Style, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::options::OutputFormat;
-use crate::program::session::{ApiController, Session};
+use crate::program::session::Session;
 use crate::program::{Stream, json};
 use crate::scaling::{
     Change, Intent, OperationKind, OperationState, Order, Outcome, Plan, PlanOptions, Reporter, Selection,
     change_to_count, has_unfinished,
 };
+use crate::worker::ClusterController;
 use crate::worker::Evaluation;
 
 /// The arguments of `up`.
@@ -173,7 +174,7 @@ async fn scale(
     change: &Change,
     yes: bool,
     evaluation: &Evaluation,
-    mut controller: ApiController,
+    mut controller: ClusterController,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
@@ -209,7 +210,7 @@ pub async fn execute(
     intent: &Intent,
     plan: &Plan,
     evaluation: &Evaluation,
-    controller: ApiController,
+    controller: ClusterController,
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {

@@ -9,7 +9,7 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use super::text;
-use crate::cloud::{Cloud, CloudError};
+use crate::cloud::{CloudError, DynCloud};
 use crate::cluster::{Observation, Problem};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};

@@ -1,4 +1,14 @@
-//! Functions that exist only for programs written against a released version of the library.
+//! What exists only for programs written against a released version of the library.
+
+mod builder;
+mod controller;
+mod observer;
+mod scaler;
+
+pub use builder::Builder;
+pub use controller::Controller;
+pub use observer::{Observer, read_past_traffic};
+pub use scaler::{Scaler, delete_tags};
 
 use crate::cluster::ClusterSpec;
 use crate::next::{Attempts, Goal, Next, due_order, next, release_order};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
-use crate::cloud::{Cloud, DropletAction};
+use crate::cloud::{Cloud, DropletAction, DynCloud};
 use crate::cluster::{ClusterSpec, Droplet, DropletId, Lock, Nonce, Timing, elapsed};
 use crate::scaling::{Phase, PhaseState};
 
@@ -91,6 +91,7 @@ pub async fn measure_tag(
     nonce: Nonce,
     durations: &RefCell<Durations>,
 ) {
+    let cloud: &dyn DynCloud = cloud;
     let now = cloud.clock().now();
     let expired_at = now.checked_sub(Lock::LEASE + MINUTE).unwrap_or(now);
     let tag = Lock::new(expired_at, nonce).tag(&spec.clone_prefix);
@@ -110,7 +111,7 @@ pub async fn measure_droplet(cloud: &impl Cloud, spec: &ClusterSpec, id: Droplet
 
 /// Measures when a change of a droplet is visible in the droplet itself, and in the list of the cluster's droplets.
 async fn measure_visibility(
-    cloud: &impl Cloud,
+    cloud: &dyn DynCloud,
     spec: &ClusterSpec,
     id: DropletId,
     is_changed: impl Fn(&Droplet) -> bool,

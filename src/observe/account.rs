@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future;
 use tokio::time::timeout;
 
-use crate::cloud::{Cloud, CloudError, CloudErrorKind, DropletListing};
+use crate::cloud::{CloudError, CloudErrorKind, DropletListing, DynCloud};
 use crate::cluster::{Observation, Resources};
 
 /// The droplets do not wait longer for the other lists.
@@ -49,7 +49,7 @@ impl fmt::Display for Gap {
 }
 
 /// Lists the account. A part that fails stays as it is in `previous`.
-pub async fn read_account(cloud: &impl Cloud, previous: &Resources) -> Result<(Resources, Vec<Gap>), CloudError> {
+pub async fn read_account(cloud: &dyn DynCloud, previous: &Resources) -> Result<(Resources, Vec<Gap>), CloudError> {
     let balancers = optional("Load balancers", cloud.load_balancers());
     let (listing, balancers, pools) =
         future::join3(cloud.readable_droplets(), balancers, optional("Autoscale Pools", cloud.pools())).await;

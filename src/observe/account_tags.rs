@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use tokio::time::timeout;
 
 use super::resolve::CACHE_DURATION;
-use crate::cloud::{Cloud, CloudError, ConsistentCloud};
+use crate::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::cluster::{ClusterSpec, Droplet, Sign, Tag, elapsed};
 
 const TIMEOUT: Duration = Duration::from_secs(4);
@@ -39,14 +39,14 @@ impl AccountTags {
     }
 
     /// Reads them unless that would delay a refresh. They are unknown after a failure.
-    pub async fn try_read(&mut self, cloud: &ConsistentCloud<impl Cloud>, spec: &ClusterSpec) {
+    pub async fn try_read(&mut self, cloud: &ConsistentCloud, spec: &ClusterSpec) {
         let result = timeout(TIMEOUT + cloud.longest_wait(), self.read(cloud, spec)).await;
         if !self.is_known {
             tracing::debug!(?result, "cannot list the account's tags");
         }
     }
 
-    pub async fn read(&mut self, cloud: &impl Cloud, spec: &ClusterSpec) -> Result<(), CloudError> {
+    pub async fn read(&mut self, cloud: &dyn DynCloud, spec: &ClusterSpec) -> Result<(), CloudError> {
         (self.tried_at, self.is_known) = (Some(cloud.clock().now()), false);
         let state = cloud.tags().await?.into_iter().filter(|tag| is_state(&tag.name, spec));
         self.all = Arc::new(state.map(|tag| (tag.name, tag.droplets > 0)).collect());

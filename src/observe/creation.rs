@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cluster::{DropletId, DropletStatus, Member, Observation, Role, elapsed};
 
 /// The last known duration, and the clone that it was read from.
@@ -14,7 +14,7 @@ pub(super) struct CreationTime {
 
 impl CreationTime {
     /// Returns how long the creation of the newest clone took. Reads the actions of each clone at most once.
-    pub async fn read(&mut self, cloud: &impl Cloud, observation: &Observation) -> Option<Duration> {
+    pub async fn read(&mut self, cloud: &dyn DynCloud, observation: &Observation) -> Option<Duration> {
         let is_created = |member: &&Member| member.role == Role::Clone && member.droplet.status != DropletStatus::New;
         let clones = observation.members.iter().filter(is_created).map(|member| &member.droplet);
         let newest = clones.max_by_key(|droplet| (droplet.created_at, droplet.id))?.id;

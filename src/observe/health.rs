@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::cloud::{Cloud, CloudError, Window};
+use crate::cloud::{CloudError, DynCloud, Window};
 use crate::cluster::{
     Droplet, DropletId, Health, LabelledSeries, LoadBalancerId, LoadBalancerSeries, Observation, Sample, Series,
     elapsed,
@@ -112,7 +112,7 @@ fn names(droplet: &Droplet) -> impl Iterator<Item = String> {
 /// Fetches the health of these droplets at the time of the call: the request may be held back for longer than results stay recent.
 /// Droplets without a recent result are missing.
 pub async fn fetch(
-    cloud: &impl Cloud,
+    cloud: &dyn DynCloud,
     id: &LoadBalancerId,
     droplets: &[&Droplet],
     step: Duration,
@@ -123,7 +123,7 @@ pub async fn fetch(
 
 /// Fetches the recent results of all droplets.
 pub async fn request(
-    cloud: &impl Cloud,
+    cloud: &dyn DynCloud,
     id: &LoadBalancerId,
     step: Duration,
 ) -> Result<Vec<LabelledSeries>, CloudError> {

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use futures::future;
 
-use crate::cloud::{Cloud, CloudError, Window};
+use crate::cloud::{CloudError, DynCloud, Window};
 use crate::cluster::{
     DropletId, DropletSeries, LabelledSeries, LoadBalancerId, LoadBalancerSeries, Metric, Observation,
 };
@@ -56,7 +56,7 @@ impl Fetched {
 }
 
 /// Makes the requests of a job. It fails if one of them fails: half a sum is not a sum.
-pub async fn fetch(cloud: &impl Cloud, job: &Job) -> Result<Fetched, CloudError> {
+pub async fn fetch(cloud: &dyn DynCloud, job: &Job) -> Result<Fetched, CloudError> {
     let (id, series, window) = match job {
         Job::Droplet { id, series, window, .. } => {
             let parts =

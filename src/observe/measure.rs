@@ -10,13 +10,13 @@ use jiff::Timestamp;
 
 use super::health::HealthChecks;
 use super::job::{Fetched, Job, Span};
-use super::{MetricSelection, Observer, PARALLEL_REQUESTS, convert, job, load, schedule};
-use crate::cloud::{Cloud, CloudError};
+use super::{ClusterObserver, MetricSelection, PARALLEL_REQUESTS, convert, job, load, schedule};
+use crate::cloud::{CloudError, DynCloud};
 use crate::cluster::{Droplet, LoadSample, Member, Metric, Observation, Problem, Reading, Responses, Scope, elapsed};
 use crate::policy::FORECAST_RANGE;
 use crate::policy::target::LOOKBACK_STEPS;
 
-impl<C: Cloud> Observer<C> {
+impl ClusterObserver {
     /// Reads these metrics once, for the droplets of an observation.
     pub(crate) async fn measure_once(
         &self,

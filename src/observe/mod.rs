@@ -43,11 +43,13 @@ use account_tags::AccountTags;
 pub(crate) use allowance::Allowance;
 pub use budget::{detail_interval, steps_per_reading};
 use creation::CreationTime;
+use futures::future::BoxFuture;
 use health::Checked;
 use jiff::Timestamp;
 use memory::MemoryTotals;
 use own_check::OwnChecks;
-pub use past::{Capacity, PastTraffic, read_past_traffic};
+pub(crate) use past::read_traffic;
+pub use past::{Capacity, PastTraffic};
 use resolve::NameCache;
 pub use resolve::find_image;
 pub use samples::Samples;
@@ -55,8 +57,9 @@ use schedule::FetchSchedule;
 use trial::TrialReader;
 pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
 
-use crate::cloud::{Cloud, CloudError, ConsistentCloud};
+use crate::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::cluster::{ClusterSpec, DropletId, Metric, Observation, Series};
+pub use crate::compat::{Observer, read_past_traffic};
 
 /// Requests for metrics that run in parallel. With fewer, the first refresh of a cluster would take many round trips.
 const PARALLEL_REQUESTS: usize = 48;
@@ -77,8 +80,8 @@ pub struct MetricSelection {
 }
 
 /// Reads one cluster repeatedly.
-pub struct Observer<C> {
-    cloud: Arc<ConsistentCloud<C>>,
+pub(crate) struct ClusterObserver {
+    cloud: Arc<ConsistentCloud>,
     spec: Arc<ClusterSpec>,
     selection: MetricSelection,
     names: NameCache,
@@ -104,10 +107,10 @@ pub struct Observer<C> {
     own: Vec<own::OwnReader>,
 }
 
-impl<C: Cloud> Observer<C> {
+impl ClusterObserver {
     /// An observer of this cluster.
     #[must_use]
-    pub fn new(cloud: Arc<C>, spec: Arc<ClusterSpec>, selection: MetricSelection) -> Self {
+    pub fn new(cloud: Arc<dyn DynCloud>, spec: Arc<ClusterSpec>, selection: MetricSelection) -> Self {
         Self {
             cloud: Arc::new(ConsistentCloud::new(cloud, &spec.timing)),
             spec,
@@ -168,17 +171,17 @@ impl<C: Cloud> Observer<C> {
 
     /// The same observer with another handle to the account.
     #[must_use]
-    pub fn with_cloud(self, cloud: Arc<C>) -> Self {
+    pub fn with_cloud(self, cloud: Arc<dyn DynCloud>) -> Self {
         Self { cloud: Arc::new(self.cloud.with_client(cloud)), ..self }
     }
 
     /// The same observer, whose reads show the writes of this handle.
-    pub(crate) fn with_writes_of(self, cloud: Arc<ConsistentCloud<C>>) -> Self {
+    pub(crate) fn with_writes_of(self, cloud: Arc<ConsistentCloud>) -> Self {
         Self { cloud, ..self }
     }
 
     /// The handle for writes that this observer and its forks have to show.
-    pub(crate) fn cloud(&self) -> &Arc<ConsistentCloud<C>> {
+    pub(crate) fn cloud(&self) -> &Arc<ConsistentCloud> {
         &self.cloud
     }
 
@@ -216,12 +219,14 @@ impl<C: Cloud> Observer<C> {
     }
 
     /// Reads everything, including metrics that can have new samples.
-    pub async fn observe(&mut self) -> Result<Observation, CloudError> {
-        let mut observation = self.read().await?;
-        Box::pin(self.run_own_checks(&mut observation)).await;
-        // The checks can take long, and the decision needs current values.
-        Box::pin(self.read_own_metrics(observation.at)).await;
-        self.measure(observation).await
+    pub fn observe(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
+        Box::pin(async move {
+            let mut observation = self.read().await?;
+            Box::pin(self.run_own_checks(&mut observation)).await;
+            // The checks can take long, and the decision needs current values.
+            Box::pin(self.read_own_metrics(observation.at)).await;
+            self.measure(observation).await
+        })
     }
 
     /// The base droplet of the last refresh.

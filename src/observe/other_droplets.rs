@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::Observer;
-use crate::cloud::Cloud;
+use super::ClusterObserver;
 use crate::cluster::{Droplet, Observation, elapsed};
 
 /// How long the count is used. The list of a large account takes many requests.
@@ -14,7 +13,7 @@ const COUNT_VALID_FOR: Duration = Duration::from_secs(120);
 /// Scaling up does not wait longer for the count.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-impl<C: Cloud> Observer<C> {
+impl ClusterObserver {
     /// Adds the number of other droplets to an observation. If it stays unknown, the API still refuses a droplet too many.
     pub(crate) async fn count_other_droplets(&mut self, observation: &mut Observation) {
         let Some(limit) = observation.droplet_limit else { return };

@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::future;
 use jiff::Timestamp;
 
-use super::{Observer, schedule};
-use crate::cloud::{Cloud, Window};
+use super::{ClusterObserver, schedule};
+use crate::cloud::{DynCloud, Window};
 use crate::cluster::{Estimate, LoadSample, Metric, MetricOrigin, Observation, Problem, Reading, Sample, elapsed};
 use crate::sources::{self, SampleSource, SourceError, SourceValue};
 
@@ -30,7 +30,7 @@ fn is_reliable(result: &Result<SourceValue, SourceError>) -> bool {
     result.as_ref().is_ok_and(|value| value.warning.is_none())
 }
 
-impl<C: Cloud> Observer<C> {
+impl ClusterObserver {
     /// Reads these metrics, too.
     pub(crate) fn with_own_metrics(self, origins: &BTreeMap<Metric, MetricOrigin>) -> Self {
         let reader = |(metric, origin): (&Metric, _)| {

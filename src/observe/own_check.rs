@@ -10,9 +10,9 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::timeout;
 
-use super::Observer;
+use super::ClusterObserver;
 use super::health::Checked;
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cluster::{ClusterSpec, Droplet, DropletId, Health, Member, Observation, Problem, elapsed};
 use crate::hook::{CloneCall, HookError};
 
@@ -49,7 +49,7 @@ impl Default for OwnChecks {
 
 impl OwnChecks {
     /// Starts the check of a droplet, unless it is still running.
-    fn start(&mut self, cloud: &impl Cloud, spec: &ClusterSpec, droplet: &Droplet) {
+    fn start(&mut self, cloud: &dyn DynCloud, spec: &ClusterSpec, droplet: &Droplet) {
         if !self.running.insert(droplet.id) {
             return;
         }
@@ -92,7 +92,7 @@ impl OwnChecks {
     }
 }
 
-impl<C: Cloud> Observer<C> {
+impl ClusterObserver {
     /// Lets refreshes go on without slow checks. Forks still wait for all of theirs, so an operation acts on current results.
     pub(crate) fn with_checks_beside_refresh(mut self) -> Self {
         self.own_checks.are_beside_refresh = true;

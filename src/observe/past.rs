@@ -11,7 +11,7 @@ use super::health::HealthChecks;
 use super::job::{Job, Span, fetch};
 use super::schedule::FINE_STEPS;
 use super::{PARALLEL_REQUESTS, convert};
-use crate::cloud::{Cloud, CloudError, Window};
+use crate::cloud::{CloudError, DynCloud, Window};
 use crate::cluster::{
     ClusterSpec, Droplet, LoadBalancerId, LoadBalancerSeries, Metric, Observation, Sample, Series, Source,
 };
@@ -43,8 +43,8 @@ pub struct Capacity {
 }
 
 /// Reads the traffic of this much time before an observation.
-pub async fn read_past_traffic(
-    cloud: &impl Cloud,
+pub async fn read_traffic(
+    cloud: &dyn DynCloud,
     observation: &Observation,
     spec: &ClusterSpec,
     range: Duration,
@@ -98,7 +98,7 @@ fn requests_job(id: &LoadBalancerId, window: Window) -> Job {
 
 /// Returns the CPU usage of a few serving droplets.
 async fn read_cpu(
-    cloud: &impl Cloud,
+    cloud: &dyn DynCloud,
     observation: &Observation,
     window: Window,
 ) -> Result<BTreeMap<Timestamp, Vec<f64>>, CloudError> {

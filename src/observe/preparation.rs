@@ -1,10 +1,10 @@
 //! Compares this machine's `clone.prepare` with what the base droplet says about it.
 
-use super::Observer;
-use crate::cloud::Cloud;
+use super::ClusterObserver;
+use crate::cloud::DynCloud;
 use crate::cluster::{Observation, Problem, preparation_tag};
 
-impl<C: Cloud> Observer<C> {
+impl ClusterObserver {
     /// A machine without the setting stops, like a version that cannot read the tag. For one with the setting, a missing tag counts as
     /// if it were there, so that its plans are true. Until a preparation has been measured, that tag has the timeout.
     pub(super) fn compare_preparation(&mut self, observation: &mut Observation) {

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::future::{self, OptionFuture};
 
 use super::assemble::{assemble, read_release};
 use super::trial::Unread;
-use super::{Observer, health, resolve, trial};
-use crate::cloud::{Cloud, CloudError, Window};
+use super::{ClusterObserver, health, resolve, trial};
+use crate::cloud::{CloudError, DynCloud, Window};
 use crate::cluster::{
     ClusterSpec, Droplet, DropletId, Health, LostTags, Member, Observation, Role, Stage, elapsed, legacy,
 };
@@ -17,72 +18,79 @@ use crate::cluster::{
 /// How often clones are searched for that only a tag of version `2f7c62e` leads to.
 const LEGACY_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
 
-impl<C: Cloud> Observer<C> {
+impl ClusterObserver {
     /// Reads droplets, tags and load balancer, without metrics.
-    pub async fn read(&mut self) -> Result<Observation, CloudError> {
-        let (cloud, spec) = (Arc::clone(&self.cloud), Arc::clone(&self.spec));
-        let droplets = Box::pin(read_droplets(&*cloud, &spec, self.is_large));
-        let leaving_tag = legacy::leaving_tag(&spec.tag);
-        let is_search_due = self.next_legacy_search.is_none_or(|next| cloud.clock().now() >= next);
-        let leaving = OptionFuture::from(is_search_due.then(|| cloud.droplets(&leaving_tag)));
-        let resolved = Box::pin(self.names.resolve(&*cloud, &spec));
-        let tags =
-            OptionFuture::from(self.tags.is_due(cloud.clock().now()).then(|| self.tags.try_read(&*cloud, &spec)));
-        let (droplets, leaving, resolved, tags) = future::join4(droplets, leaving, resolved, tags).await;
-        let mut droplets = droplets?;
-        if let Some(leaving) = leaving.transpose()? {
-            if leaving.is_empty() {
-                self.next_legacy_search = cloud.clock().now().checked_add(LEGACY_SEARCH_INTERVAL).ok();
+    pub fn read(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
+        Box::pin(async move {
+            let (cloud, spec) = (Arc::clone(&self.cloud), Arc::clone(&self.spec));
+            let droplets = Box::pin(read_droplets(&*cloud, &spec, self.is_large));
+            let leaving_tag = legacy::leaving_tag(&spec.tag);
+            let is_search_due = self.next_legacy_search.is_none_or(|next| cloud.clock().now() >= next);
+            let leaving = OptionFuture::from(is_search_due.then(|| cloud.droplets(&leaving_tag)));
+            let resolved = Box::pin(self.names.resolve(&*cloud, &spec));
+            let tags =
+                OptionFuture::from(self.tags.is_due(cloud.clock().now()).then(|| self.tags.try_read(&*cloud, &spec)));
+            let (droplets, leaving, resolved, tags) = future::join4(droplets, leaving, resolved, tags).await;
+            let mut droplets = droplets?;
+            if let Some(leaving) = leaving.transpose()? {
+                if leaving.is_empty() {
+                    self.next_legacy_search = cloud.clock().now().checked_add(LEGACY_SEARCH_INTERVAL).ok();
+                }
+                add_missing(&mut droplets, leaving);
             }
-            add_missing(&mut droplets, leaving);
-        }
-        self.is_large = droplets.len() > Observation::DROPLETS_PER_REQUEST;
-        let resolved = resolved?;
-        if self.tags.compare(&droplets, &spec) && tags.is_none() {
-            self.tags.try_read(&*cloud, &spec).await;
-        }
-        let mut observation = assemble(&spec, cloud.clock().now(), droplets, resolved);
-        if !self.tags.is_known() && may_have_lost_release(&observation) {
-            self.tags.read(&*cloud, &spec).await?;
-        }
-        (self.base, observation.requests_left) = (observation.base, Some(cloud.usage().hour_left));
-        let unused = self.tags.unused();
-        observation.lost = LostTags::find(&unused, &observation, &spec);
-        // A loss can be settled without a change on the base droplet.
-        if observation.lost != LostTags::default() || self.tags.is_outdated() {
-            self.tags.expire();
-        }
-        read_release(&mut observation, &unused, &spec);
-        self.compare_preparation(&mut observation);
-        Box::pin(self.names.resolve_version(&*cloud, &spec, &mut observation)).await?;
-        self.fill_in_health(&mut observation);
-        Ok(observation)
+            self.is_large = droplets.len() > Observation::DROPLETS_PER_REQUEST;
+            let resolved = resolved?;
+            if self.tags.compare(&droplets, &spec) && tags.is_none() {
+                self.tags.try_read(&*cloud, &spec).await;
+            }
+            let mut observation = assemble(&spec, cloud.clock().now(), droplets, resolved);
+            if !self.tags.is_known() && may_have_lost_release(&observation) {
+                self.tags.read(&*cloud, &spec).await?;
+            }
+            (self.base, observation.requests_left) = (observation.base, Some(cloud.usage().hour_left));
+            let unused = self.tags.unused();
+            observation.lost = LostTags::find(&unused, &observation, &spec);
+            // A loss can be settled without a change on the base droplet.
+            if observation.lost != LostTags::default() || self.tags.is_outdated() {
+                self.tags.expire();
+            }
+            read_release(&mut observation, &unused, &spec);
+            self.compare_preparation(&mut observation);
+            Box::pin(self.names.resolve_version(&*cloud, &spec, &mut observation)).await?;
+            self.fill_in_health(&mut observation);
+            Ok(observation)
+        })
     }
 
     /// Reads what the start of a release is checked against: also all sizes and images, and the account's other droplets.
-    pub async fn read_for_release(&mut self) -> Result<Observation, CloudError> {
-        self.names = self.names.fork();
-        // Going back must work while the trial cannot be read.
-        let (mut observation, _) = self.read_with_trial().await?;
-        let cloud = &*self.cloud;
-        let (sizes, images, droplets) =
-            future::join3(cloud.sizes(), cloud.private_images(), cloud.all_droplets()).await;
-        let window = Window { start: observation.at - self.spec.timing.metrics_step * 5, end: observation.at };
-        // Only the plan needs them, so that going back works without.
-        observation.responses =
-            trial::read_responses(cloud, &observation, window, self.spec.timing.metrics_step).await.ok();
-        observation.clone_sizes = resolve::or_none(sizes)?;
-        observation.snapshots = resolve::merge(&observation.snapshots, resolve::or_none(images)?);
-        let members: BTreeSet<DropletId> = observation.members.iter().map(|member| member.droplet.id).collect();
-        observation.other_droplets = Some(droplets?.iter().filter(|droplet| !members.contains(&droplet.id)).count());
-        Ok(observation)
+    pub fn read_for_release(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
+        Box::pin(async move {
+            self.names = self.names.fork();
+            // Going back must work while the trial cannot be read.
+            let (mut observation, _) = self.read_with_trial().await?;
+            let cloud = &*self.cloud;
+            let (sizes, images, droplets) =
+                future::join3(cloud.sizes(), cloud.private_images(), cloud.all_droplets()).await;
+            let window = Window { start: observation.at - self.spec.timing.metrics_step * 5, end: observation.at };
+            // Only the plan needs them, so that going back works without.
+            observation.responses =
+                trial::read_responses(cloud, &observation, window, self.spec.timing.metrics_step).await.ok();
+            observation.clone_sizes = resolve::or_none(sizes)?;
+            observation.snapshots = resolve::merge(&observation.snapshots, resolve::or_none(images)?);
+            let members: BTreeSet<DropletId> = observation.members.iter().map(|member| member.droplet.id).collect();
+            observation.other_droplets =
+                Some(droplets?.iter().filter(|droplet| !members.contains(&droplet.id)).count());
+            Ok(observation)
+        })
     }
 
     /// Like [`Self::read`], with current health checks, for removals. If the token may not read them, the last known ones
     /// count, and a running release is blocked.
-    pub async fn read_with_health(&mut self) -> Result<Observation, CloudError> {
-        let (observation, trial) = self.read_with_trial().await?;
-        trial.map(|()| observation)
+    pub fn read_with_health(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
+        Box::pin(async move {
+            let (observation, trial) = self.read_with_trial().await?;
+            trial.map(|()| observation)
+        })
     }
 
     /// Like [`Self::read_with_health`], but returns a temporary error of the trial beside the observation.
@@ -124,7 +132,7 @@ impl<C: Cloud> Observer<C> {
 }
 
 /// Returns the droplets with the cluster's tag, and its clones without it, which are still billed.
-async fn read_droplets(cloud: &impl Cloud, spec: &ClusterSpec, is_large: bool) -> Result<Vec<Droplet>, CloudError> {
+async fn read_droplets(cloud: &dyn DynCloud, spec: &ClusterSpec, is_large: bool) -> Result<Vec<Droplet>, CloudError> {
     let ownership = spec.ownership_tag();
     let tagged = cloud.droplets(&spec.tag);
     let (mut droplets, mut clones) = if is_large {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::future::{self, OptionFuture};
 use jiff::Timestamp;
 
-use crate::cloud::{Account, Cloud, CloudError, CloudErrorKind};
+use crate::cloud::{Account, Cloud, CloudError, CloudErrorKind, DynCloud};
 use crate::cluster::{
     ClusterSpec, Firewall, Image, LoadBalancer, LoadBalancerId, Observation, Problem, Release, Size, elapsed,
 };
@@ -78,7 +78,7 @@ impl NameCache {
     }
 
     /// Finds what the configuration names.
-    pub async fn resolve(&mut self, cloud: &impl Cloud, spec: &ClusterSpec) -> Result<Resolved, CloudError> {
+    pub async fn resolve(&mut self, cloud: &dyn DynCloud, spec: &ClusterSpec) -> Result<Resolved, CloudError> {
         let now = cloud.clock().now();
         let is_fresh = |at: &Timestamp| elapsed(*at, now) < CACHE_DURATION;
         let is_usable = |images: &[Image]| !self.released.is_empty() || pick_image(images, &spec.snapshot).is_some();
@@ -145,7 +145,7 @@ impl NameCache {
     /// Adds the snapshot and the sizes of new clones to an observation whose release is known.
     pub async fn resolve_version(
         &mut self,
-        cloud: &impl Cloud,
+        cloud: &dyn DynCloud,
         spec: &ClusterSpec,
         observation: &mut Observation,
     ) -> Result<(), CloudError> {
@@ -185,7 +185,7 @@ impl NameCache {
 }
 
 async fn find_load_balancer(
-    cloud: &impl Cloud,
+    cloud: &dyn DynCloud,
     known: Option<&LoadBalancerId>,
     name: &str,
 ) -> Result<Found<LoadBalancer>, CloudError> {
@@ -233,7 +233,7 @@ pub fn or_none<T>(result: Result<Vec<T>, CloudError>) -> Result<Vec<T>, CloudErr
 }
 
 /// Reads the snapshots, and the other private images if one with this name or one of these ids is missing.
-async fn read_images(cloud: &impl Cloud, name: &str, ids: &[u64]) -> Result<Arc<[Image]>, CloudError> {
+async fn read_images(cloud: &dyn DynCloud, name: &str, ids: &[u64]) -> Result<Arc<[Image]>, CloudError> {
     let snapshots = or_none(cloud.snapshots().await)?;
     if pick_image(&snapshots, name).is_some() && ids.iter().all(|id| snapshots.iter().any(|image| image.id == *id)) {
         return Ok(snapshots.into());

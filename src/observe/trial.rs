@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::convert;
 use super::health::{self, HealthChecks, OUTAGE_PATIENCE};
 use super::job::{self, Job, Span};
-use crate::cloud::{Cloud, CloudError, Window};
+use crate::cloud::{CloudError, DynCloud, Window};
 use crate::cluster::{
     ClusterSpec, Droplet, DropletId, DropletSeries, Health, LabelledSeries, LoadBalancerSeries, Member, Metric,
     Observation, Problem, Responses, Role, Series, Trial, elapsed, last,
@@ -71,7 +71,7 @@ impl TrialReader {
     /// that lastingly cannot be read are left out, and are added as a problem.
     pub async fn fill_in(
         &mut self,
-        cloud: &impl Cloud,
+        cloud: &dyn DynCloud,
         observation: &mut Observation,
         spec: &ClusterSpec,
     ) -> Result<(), Unread> {
@@ -86,7 +86,7 @@ impl TrialReader {
         Ok(())
     }
 
-    async fn read(&mut self, cloud: &impl Cloud, rollout: &Rollout<'_>) -> Result<Trial, Unread> {
+    async fn read(&mut self, cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Result<Trial, Unread> {
         let Rollout { observation, spec, .. } = *rollout;
         let subject =
             (rollout.record.id, rollout.is_judged(), observation.replacements().map(|new| new.droplet.id).collect());
@@ -117,7 +117,7 @@ impl TrialReader {
     /// Returns the trial, and the error if it has no response times because of one.
     async fn compare(
         &mut self,
-        cloud: &impl Cloud,
+        cloud: &dyn DynCloud,
         rollout: &Rollout<'_>,
     ) -> Result<(Trial, Option<CloudError>), Unread> {
         let (observation, step, started_at) =
@@ -186,7 +186,7 @@ fn own_trial(observation: &Observation, spec: &ClusterSpec) -> Trial {
 
 /// Returns the responses in a window, without their times.
 pub async fn read_responses(
-    cloud: &impl Cloud,
+    cloud: &dyn DynCloud,
     observation: &Observation,
     window: Window,
     step: Duration,
@@ -197,7 +197,7 @@ pub async fn read_responses(
 
 /// Returns the responses in a window, and the error if their times are missing because of one.
 async fn read_timed_responses(
-    cloud: &impl Cloud,
+    cloud: &dyn DynCloud,
     observation: &Observation,
     window: Window,
     step: Duration,
@@ -210,7 +210,7 @@ async fn read_timed_responses(
 
 /// Returns a series, which is empty unless the load balancer forwards HTTP.
 async fn read_http_series(
-    cloud: &impl Cloud,
+    cloud: &dyn DynCloud,
     observation: &Observation,
     series: LoadBalancerSeries,
     window: Window,
@@ -222,7 +222,7 @@ async fn read_http_series(
 }
 
 /// Reads what the return to an earlier version needs. Fails if the health of a new droplet is unknown because of an error.
-async fn read_return(cloud: &impl Cloud, rollout: &Rollout<'_>) -> Result<Trial, Unread> {
+async fn read_return(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Result<Trial, Unread> {
     let Rollout { observation, spec, .. } = *rollout;
     if let Some(balancer) = &observation.load_balancer
         && observation.replacements().any(|new| new.health == Health::Unknown)
@@ -233,7 +233,7 @@ async fn read_return(cloud: &impl Cloud, rollout: &Rollout<'_>) -> Result<Trial,
 }
 
 /// Returns the highest recent CPU usage of some droplets with the version to go back to. Failing ones do too little to be a measure.
-async fn read_good_cpu(cloud: &impl Cloud, rollout: &Rollout<'_>) -> Option<f64> {
+async fn read_good_cpu(cloud: &dyn DynCloud, rollout: &Rollout<'_>) -> Option<f64> {
     let (observation, step) = (rollout.observation, rollout.spec.timing.metrics_step);
     rollout.outdated().first()?;
     let window = Window { start: observation.at - step * 4, end: observation.at };

@@ -11,7 +11,7 @@ use super::job::{self, Fetched, Job, Span};
 use super::memory::MemoryTotals;
 use super::schedule::DISK_STEPS;
 use super::{Allowance, Gap, Samples, convert};
-use crate::cloud::{Cloud, CloudError, Usage, Window};
+use crate::cloud::{CloudError, DynCloud, Usage, Window};
 use crate::cluster::{
     Droplet, DropletId, DropletStatus, Group, Health, LoadBalancerId, Member, Metric, Observation, PoolEvent,
     Resources, Responses, Role, Scope, Source, Timing, elapsed,
@@ -59,7 +59,7 @@ impl MetricBatch {
     }
 
     /// Sends all requests at once. The allowance keeps them few.
-    pub async fn fetch(self, cloud: &impl Cloud) -> MetricResponses {
+    pub async fn fetch(self, cloud: &dyn DynCloud) -> MetricResponses {
         let fetch = |(key, window, job)| async move {
             let response = job::fetch(cloud, &job).await;
             (key, window, job, response)

@@ -7,10 +7,10 @@ use super::exit::{Exit, Failure};
 use super::options::Global;
 use super::session::Session;
 use super::subject::{Subject, Unconfigured, WatchedGroup};
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cluster::{Droplet, Group, GroupId, LogSource, Resources, short_list};
 use crate::config::Environment;
-use crate::observe::{Gap, MetricSelection, Observer};
+use crate::observe::{ClusterObserver, Gap, MetricSelection};
 use crate::suggest::did_you_mean;
 
 /// What a command line asks for. Without a configuration, `--cluster` takes the place of the cluster.
@@ -108,7 +108,7 @@ async fn find_beside_clusters(
         config.clusters.iter().enumerate().filter(|(index, _)| config.chosen.is_none_or(|it| it == *index))
     {
         let mut observer =
-            Observer::new(Arc::clone(&session.client), Arc::clone(&cluster.spec), MetricSelection::default());
+            ClusterObserver::new(session.client.clone(), Arc::clone(&cluster.spec), MetricSelection::default());
         members.extend(observer.read().await?.members.into_iter().map(|member| (member.droplet, &cluster.spec.logs)));
     }
     let found = choose_droplet(members.iter().map(|(droplet, _)| droplet), name)?.map(|droplet| droplet.id);

@@ -15,21 +15,18 @@ use crate::cloud::digitalocean::{Client, ClientOptions, TokenSource};
 use crate::cluster::{ClusterSpec, Metric, Nonce, Observation};
 use crate::config::{self, Config, Environment, Flags, ProgramConfig, Token};
 use crate::journal::{Author, JournalWriter};
-use crate::observe::{MetricSelection, Observer};
+use crate::observe::{ClusterObserver, MetricSelection};
 use crate::policy::{ForecastMode, Policy};
 use crate::program::options::Global;
 use crate::recording::{LastWordsHooks, Recorder, RecordingLimits};
 use crate::scaling::Nonces;
 use crate::ssh::ConfiguredHooks;
-use crate::worker::Controller;
+use crate::worker::ClusterController;
 
 /// How long threads may take to end after the command.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(100);
 
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
-
-/// A controller that uses the HTTP API.
-pub type ApiController = Controller<Client>;
 
 /// A configuration and a client for its account.
 pub struct Session {
@@ -38,7 +35,7 @@ pub struct Session {
     pub token_origin: String,
     pub client: Arc<Client>,
     /// The client for changes. The observers and controllers of this session show them.
-    pub cloud: Arc<ConsistentCloud<Client>>,
+    pub cloud: Arc<ConsistentCloud>,
     /// The programs that the client runs. A changed configuration has to be passed on to them.
     pub hooks: Arc<ConfiguredHooks>,
     /// Reads the last words of failed clones.
@@ -83,7 +80,7 @@ impl Session {
         let journal_writer = folder.map(|folder| Arc::new(JournalWriter::new(&folder, author)));
         let command_flags = ClusterFlags::new(global, &config);
         let dry_run = global.dry_run;
-        let cloud = Arc::new(ConsistentCloud::new(Arc::clone(&client), &config.cluster().spec.timing));
+        let cloud = Arc::new(ConsistentCloud::new(client.clone(), &config.cluster().spec.timing));
         Ok(Self {
             config,
             token_origin,
@@ -116,8 +113,8 @@ impl Session {
 
     /// Returns an observer of the selected cluster that reads no metrics.
     #[must_use]
-    pub fn observer(&self) -> Observer<Client> {
-        Observer::new(Arc::clone(&self.client), Arc::clone(self.spec()), MetricSelection::default())
+    pub fn observer(&self) -> ClusterObserver {
+        ClusterObserver::new(self.client.clone(), Arc::clone(self.spec()), MetricSelection::default())
             .with_writes_of(Arc::clone(&self.cloud))
     }
 
@@ -125,28 +122,28 @@ impl Session {
     pub async fn observe_symptoms(&self) -> Result<Observation, Failure> {
         let selection =
             MetricSelection { essential: vec![Metric::Cpu], shown: vec![Metric::Memory], ..MetricSelection::default() };
-        Ok(Observer::new(Arc::clone(&self.client), Arc::clone(self.spec()), selection).observe().await?)
+        Ok(ClusterObserver::new(self.client.clone(), Arc::clone(self.spec()), selection).observe().await?)
     }
 
     /// Returns a controller for the selected cluster.
     #[must_use]
-    pub fn controller(&self) -> ApiController {
+    pub fn controller(&self) -> ClusterController {
         let (spec, policy) = (Arc::clone(self.spec()), Arc::clone(self.policy()));
         let metrics = SCALE_GO_METRICS.map(|(metric, _)| metric);
         let has_forecast = policy.forecast != ForecastMode::Off;
         let controller =
-            Controller::new(Arc::clone(&self.client), spec, policy, &metrics, Duration::ZERO, random_nonces())
+            ClusterController::new(self.client.clone(), spec, policy, &metrics, Duration::ZERO, random_nonces())
                 .with_writes_of(Arc::clone(&self.cloud))
                 .with_journal(self.journal_writer());
         match self.request_cache.clone().filter(|_| has_forecast) {
-            Some(cache) => controller.with_requests(cache.load(), move |requests| cache.save(requests)),
+            Some(cache) => controller.with_requests(cache.load(), Arc::new(move |requests| cache.save(requests))),
             None => controller,
         }
     }
 
     /// Returns a controller that also reads what can be a problem.
     #[must_use]
-    pub fn status_controller(&self) -> ApiController {
+    pub fn status_controller(&self) -> ClusterController {
         let mut controller = self.controller();
         controller.show(&[&SCALE_GO_METRICS.map(|(metric, _)| metric)[..], &Metric::WATCHED].concat(), Duration::ZERO);
         controller
@@ -154,7 +151,7 @@ impl Session {
 
     /// Returns a controller that may change the cluster.
     #[must_use]
-    pub fn scaling_controller(&self) -> ApiController {
+    pub fn scaling_controller(&self) -> ClusterController {
         self.controller().with_upgrade(!self.dry_run && !self.config.read_only)
     }
 

@@ -7,7 +7,6 @@ use super::exit::{Exit, Failure};
 use super::session::{Session, block_on};
 use super::signals::{Signals, is_stopping};
 use crate::cloud::ConsistentCloud;
-use crate::cloud::digitalocean::Client;
 use crate::cluster::ClusterSpec;
 
 /// Runs a command that may change the cluster, and waits until its changes are visible.
@@ -30,7 +29,7 @@ const LATE: &str = "Waiting for DigitalOcean to show a change";
 const SETTLING: &str = "Waiting until DigitalOcean shows the change. Ctrl-C ends only the wait";
 
 /// Waits until the changes are visible, and warns if that is not certain. A signal ends the wait.
-pub async fn settle(cloud: &ConsistentCloud<Client>, spec: &ClusterSpec, console: Console) {
+pub async fn settle(cloud: &ConsistentCloud, spec: &ClusterSpec, console: Console) {
     if is_stopping() || cloud.longest_wait().is_zero() {
         return;
     }
@@ -47,12 +46,7 @@ pub async fn settle(cloud: &ConsistentCloud<Client>, spec: &ClusterSpec, console
 }
 
 /// Prints a note once if `work` has to wait for a late response.
-async fn noting_delay<T>(
-    work: impl Future<Output = T>,
-    cloud: &ConsistentCloud<Client>,
-    note: &str,
-    console: Console,
-) -> T {
+async fn noting_delay<T>(work: impl Future<Output = T>, cloud: &ConsistentCloud, note: &str, console: Console) -> T {
     let mut work = pin!(work);
     tokio::select! {
         biased;
@@ -71,7 +65,7 @@ mod tests {
     use tokio::time::{Instant, sleep};
 
     use super::*;
-    use crate::cloud::Cloud;
+    use crate::cloud::DynCloud;
     use crate::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock};
 
     /// Writes a tag and settles. Returns how long that took, and whether another client's next list has the tag.
@@ -82,7 +76,7 @@ mod tests {
         let client = Arc::new(SimulatedCloud::new(SharedWorld::new(&scenario, seed, clock.clone()).unwrap(), clock));
         let (spec, base) = (scenario.cluster_spec(), client.droplets("web").await.unwrap()[0].id);
         sleep(Duration::from_secs(60)).await;
-        let (cloud, started) = (ConsistentCloud::new(Arc::clone(&client), &spec.timing), Instant::now());
+        let (cloud, started) = (ConsistentCloud::new(client.clone(), &spec.timing), Instant::now());
         cloud.add_tag("new", base).await.unwrap();
         assert_eq!(cloud.settle(&spec).await.unwrap(), [""; 0]);
         (started.elapsed(), client.droplets("web").await.unwrap()[0].has_tag("new"))

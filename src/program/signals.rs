@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::OptionFuture;
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
 
 use super::console::Console;
 use super::exit::{Exit, Failure};
@@ -54,17 +54,17 @@ impl Signals {
         IS_STOPPING.store(true, Ordering::Relaxed);
     }
 
-    /// Runs `work`. The first signal notifies `stop`, so that the work can end early. The second signal abandons it.
+    /// Runs `work`. The first signal cancels `stop`, so that the work can end early. The second signal abandons it.
     pub async fn guard<T>(
         &mut self,
         work: impl Future<Output = T>,
-        stop: &Notify,
+        stop: &CancellationToken,
         console: Console,
     ) -> Result<T, Failure> {
         let two_signals = async {
             self.receive().await;
             console.note("Stopping. Press Ctrl-C again to exit immediately");
-            stop.notify_one();
+            stop.cancel();
             self.receive().await;
         };
         tokio::select! {

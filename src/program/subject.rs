@@ -10,7 +10,7 @@ use super::exit::{Exit, Failure};
 use super::lookup::AccountListing;
 use super::session::{Session, connect};
 use crate::cloud::digitalocean::Client;
-use crate::cloud::{Cloud, CloudError};
+use crate::cloud::{CloudError, DynCloud};
 use crate::cluster::{ClusterSpec, Group, GroupId, LogSource, Metric, Observation, Resources, Timing};
 use crate::config::{self, Config, Environment, Flags, TokenError};
 use crate::observe::{Allowance, Gap, Interest, WatchedMetrics, listing_requests, read_account};

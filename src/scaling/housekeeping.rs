@@ -3,7 +3,7 @@
 
 use jiff::Timestamp;
 
-use crate::cloud::{Cloud, CloudError, TagSummary};
+use crate::cloud::{CloudError, DynCloud, TagSummary};
 use crate::cluster::{
     Backoff, ClusterSpec, Marker, Observation, OperationTag, Presence, Remover, ScalingRecord, Tag, TagTime, TagValue,
     elapsed,
@@ -11,7 +11,7 @@ use crate::cluster::{
 use crate::policy::Policy;
 
 /// Deletes tags. Stops at the first error: the next refresh finds the rest again.
-pub async fn delete_tags(cloud: &impl Cloud, tags: &[String]) -> Result<(), CloudError> {
+pub async fn delete_each_tag(cloud: &dyn DynCloud, tags: &[String]) -> Result<(), CloudError> {
     for tag in tags {
         cloud.delete_tag(tag).await?;
     }

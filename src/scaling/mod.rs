@@ -21,7 +21,8 @@ mod scaler;
 
 pub use adopt::{AdoptError, adopt, check_adoptable, operation_tags};
 pub(crate) use droplet::jobs::{DrainAnswer, ask_if_idle};
-pub use housekeeping::{delete_tags, expired_tags, has_recent_unused_tags, unused_tags};
+pub(crate) use housekeeping::delete_each_tag;
+pub use housekeeping::{expired_tags, has_recent_unused_tags, unused_tags};
 pub use operation::{Operation, OperationKind};
 pub(crate) use operations::deploy::SNAPSHOT_TIME;
 pub(crate) use operations::first_tags;
@@ -38,8 +39,10 @@ pub(crate) use run::OutputRecorder;
 pub use run::Reporter;
 pub(crate) use run::lease::Lease;
 pub use run::lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
-pub use scaler::{Nonces, Scaler};
+pub(crate) use scaler::ClusterScaler;
+pub use scaler::Nonces;
 
+pub use crate::compat::{Scaler, delete_tags};
 #[doc(hidden)]
 pub use crate::findings::{
     Finding, FindingGroup, FindingKey, FindingKind, Level, ReleaseFinding, findings, group_findings, other_limits,

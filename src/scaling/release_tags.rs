@@ -2,7 +2,7 @@
 
 use super::result::Stop;
 use super::run::DropletWork;
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cluster::{
     Backoff, DropletId, Observation, Release, ReleaseRecord, elapsed, parse_releasing, parse_replaces,
 };
@@ -19,7 +19,7 @@ struct AccountTag {
 
 /// Writes the release that counts from now on with the next number, which it returns. The earlier ones become history.
 pub async fn write_release(
-    work: &DropletWork<'_, impl Cloud>,
+    work: &DropletWork<'_>,
     release: &Release,
     record: &ReleaseRecord,
     observation: &Observation,
@@ -55,11 +55,7 @@ pub async fn write_release(
 }
 
 /// Adds to the record how long the release took.
-pub async fn record_end(
-    work: &DropletWork<'_, impl Cloud>,
-    record: &ReleaseRecord,
-    base: DropletId,
-) -> Result<(), Stop> {
+pub async fn record_end(work: &DropletWork<'_>, record: &ReleaseRecord, base: DropletId) -> Result<(), Stop> {
     if record.minutes.is_none() {
         let minutes = elapsed(record.at, work.run.cloud.clock().now()).as_secs().div_ceil(60).try_into().ok();
         work.tag(&ReleaseRecord { minutes, ..record.clone() }.tag(&work.run.spec.clone_prefix), base).await?;
@@ -69,7 +65,7 @@ pub async fn record_end(
 }
 
 /// Deletes the tags that only a running release needs. The release itself stays.
-pub async fn end_release(work: &DropletWork<'_, impl Cloud>, observation: &Observation) -> Result<(), Stop> {
+pub async fn end_release(work: &DropletWork<'_>, observation: &Observation) -> Result<(), Stop> {
     let spec = &work.run.spec;
     let mut tags = delete_abandoned(work, observation).await?;
     unpair(work, observation, |_, _| true).await?;
@@ -85,7 +81,7 @@ pub async fn end_release(work: &DropletWork<'_, impl Cloud>, observation: &Obser
 
 /// Deletes the tags that pair a new droplet with an old one, if `is_wanted` accepts the two.
 pub async fn unpair(
-    work: &DropletWork<'_, impl Cloud>,
+    work: &DropletWork<'_>,
     observation: &Observation,
     is_wanted: impl Fn(DropletId, DropletId) -> bool,
 ) -> Result<(), Stop> {
@@ -101,10 +97,7 @@ pub async fn unpair(
 
 /// Deletes what an interrupted step has written for a release that never counted. Returns the other tags of the cluster's droplets,
 /// and those that no droplet has.
-async fn delete_abandoned(
-    work: &DropletWork<'_, impl Cloud>,
-    observation: &Observation,
-) -> Result<Vec<AccountTag>, Stop> {
+async fn delete_abandoned(work: &DropletWork<'_>, observation: &Observation) -> Result<Vec<AccountTag>, Stop> {
     let (prefix, current) = (&work.run.spec.clone_prefix, observation.release.as_ref().map(|release| release.number));
     let mut others = Vec::new();
     for tag in work.read(|| work.run.cloud.tags()).await?.unwrap_or_default() {

@@ -1,42 +1,36 @@
 //! Runs operations from start to end. Whatever happens, the lock is released, the marker is kept only if something was
 //! changed, and a failure writes a backoff.
 
-use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock};
 
+use futures::future::BoxFuture;
 use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 
 use super::result::{Done, DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, Stop, summarize};
 use super::run::{BackoffScope, OutputRecorder, Reader, Reporter, Run, lock};
-use super::{CloneProgress, Operation, OperationState, Order};
-use crate::cloud::Cloud;
+use super::{CloneProgress, OperationState, Order};
+use crate::cloud::DynCloud;
 use crate::cluster::{Backoff, ClusterSpec, FailureClass, Nonce};
-use crate::observe::Observer;
+use crate::observe::ClusterObserver;
 use crate::policy::{Policy, Refusal};
 
 /// Creates the random id of an operation.
 pub type Nonces = Arc<dyn Fn() -> Nonce + Send + Sync>;
 
 /// Runs operations on one cluster.
-pub struct Scaler<C> {
-    cloud: Arc<C>,
-    spec: Arc<ClusterSpec>,
+pub(crate) struct ClusterScaler {
+    cloud: Arc<dyn DynCloud>,
+    pub spec: Arc<ClusterSpec>,
     policy: Arc<Policy>,
     nonces: Nonces,
     stop: watch::Sender<bool>,
     record_output: Option<OutputRecorder>,
 }
 
-impl<C> fmt::Debug for Scaler<C> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Scaler").field("cluster", &self.spec.name).finish_non_exhaustive()
-    }
-}
-
-impl<C: Cloud> Scaler<C> {
+impl ClusterScaler {
     /// A scaler for this cluster.
     #[must_use]
-    pub fn new(cloud: Arc<C>, spec: Arc<ClusterSpec>, policy: Arc<Policy>, nonces: Nonces) -> Self {
+    pub fn new(cloud: Arc<dyn DynCloud>, spec: Arc<ClusterSpec>, policy: Arc<Policy>, nonces: Nonces) -> Self {
         Self { cloud, spec, policy, nonces, stop: watch::Sender::new(false), record_output: None }
     }
 
@@ -45,15 +39,12 @@ impl<C: Cloud> Scaler<C> {
     }
 
     /// Runs an operation until it ends.
-    pub async fn run(&self, observer: Observer<C>, operation: Operation, report: Reporter) -> OperationState {
-        Box::pin(self.run_order(observer, operation.into(), report)).await
-    }
-
-    #[doc(hidden)]
-    pub async fn run_order(&self, observer: Observer<C>, order: Order, report: Reporter) -> OperationState {
-        let run = self.start(observer, order, report);
-        let results = self.supervise(&run).await;
-        self.finish(&run, results).await
+    pub fn run(&self, observer: ClusterObserver, order: Order, report: Reporter) -> BoxFuture<'_, OperationState> {
+        Box::pin(async move {
+            let run = self.start(observer, order, report);
+            let results = self.supervise(&run).await;
+            self.finish(&run, results).await
+        })
     }
 
     /// Interrupts the running operation. It releases its lock and leaves its tags, so that any controller can finish it.
@@ -62,7 +53,7 @@ impl<C: Cloud> Scaler<C> {
     }
 
     /// Keeps the lock while an operation works, until it ends or is interrupted.
-    async fn supervise(&self, run: &Run<C>) -> Vec<DropletResult> {
+    async fn supervise(&self, run: &Run) -> Vec<DropletResult> {
         let (running, ended) = oneshot::channel();
         let work = async move {
             let _running = running;
@@ -84,7 +75,7 @@ impl<C: Cloud> Scaler<C> {
         }
     }
 
-    fn start(&self, observer: Observer<C>, order: Order, report: Reporter) -> Run<C> {
+    fn start(&self, observer: ClusterObserver, order: Order, report: Reporter) -> Run {
         let nonce = (self.nonces)();
         let state = OperationState {
             nonce: nonce.clone(),
@@ -121,7 +112,7 @@ impl<C: Cloud> Scaler<C> {
 
     /// Ends an operation: deletes marker and scaling record if it changed nothing, releases the lock, and reports the outcome. It waits for
     /// no late response, since the program may have to stop.
-    async fn finish(&self, run: &Run<C>, results: Vec<DropletResult>) -> OperationState {
+    async fn finish(&self, run: &Run, results: Vec<DropletResult>) -> OperationState {
         if lock(&run.remains).is_empty() {
             let marker = run.marker.get().map(|marker| marker.tag(&run.spec.clone_prefix));
             for tag in marker.iter().chain(run.record_tag.get()) {
@@ -138,7 +129,7 @@ impl<C: Cloud> Scaler<C> {
 }
 
 /// Does what the next holder of the lock relies on.
-async fn conclude<C: Cloud>(run: &Run<C>, results: &[DropletResult]) {
+async fn conclude(run: &Run, results: &[DropletResult]) {
     if run.order.kind().is_scaling {
         update_backoff(run, results).await;
     }
@@ -148,7 +139,7 @@ async fn conclude<C: Cloud>(run: &Run<C>, results: &[DropletResult]) {
     }
 }
 
-fn interrupted<C>(run: &Run<C>) -> Stop {
+fn interrupted(run: &Run) -> Stop {
     let advice = match (run.order.kind().is_scaling, lock(&run.remains).is_empty()) {
         (true, _) => HOW_TO_FINISH,
         (false, false) => HOW_TO_PUT_BACK,
@@ -158,7 +149,7 @@ fn interrupted<C>(run: &Run<C>) -> Stop {
 }
 
 /// Writes a backoff after a failure, and deletes it after a success. A release has its own, so that it never delays scaling.
-async fn update_backoff<C: Cloud>(run: &Run<C>, results: &[DropletResult]) {
+async fn update_backoff(run: &Run, results: &[DropletResult]) {
     let is_own = run.terms.backoff == BackoffScope::Release;
     let failure = results.iter().find_map(|result| match result {
         Err(Stop::Failed { class, .. }) => Some(*class),
@@ -180,7 +171,7 @@ async fn update_backoff<C: Cloud>(run: &Run<C>, results: &[DropletResult]) {
     }
 }
 
-async fn read_backoffs<C: Cloud>(run: &Run<C>, prefix: &str) -> Vec<Backoff> {
+async fn read_backoffs(run: &Run, prefix: &str) -> Vec<Backoff> {
     let Some(base) = run.base() else { return Vec::new() };
     let tags = run.cloud.droplet(base).await.map(|d| d.tags).unwrap_or_default();
     let mut known: Vec<Backoff> = tags.iter().filter_map(|t| Backoff::parse(prefix, t)).collect();
@@ -188,14 +179,14 @@ async fn read_backoffs<C: Cloud>(run: &Run<C>, prefix: &str) -> Vec<Backoff> {
     known
 }
 
-async fn clear_backoffs<C: Cloud>(run: &Run<C>, prefix: &str) {
+async fn clear_backoffs(run: &Run, prefix: &str) {
     for backoff in read_backoffs(run, prefix).await {
         run.attempt(run.cloud.delete_tag(&backoff.tag(prefix))).await;
     }
 }
 
 /// Writes the backoff after this failure, and deletes earlier ones.
-async fn write_backoff<C: Cloud>(run: &Run<C>, prefix: &str, class: FailureClass) {
+async fn write_backoff(run: &Run, prefix: &str, class: FailureClass) {
     let Some(base) = run.base() else { return };
     let known = read_backoffs(run, prefix).await;
     let failures = known.last().map_or(0, |b| b.failures).saturating_add(1);

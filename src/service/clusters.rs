@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use tokio::sync::{Mutex, watch};
 
 use super::{AutoArgs, documents};
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cluster::{ClusterSpec, elapsed};
 use crate::config::Config;
 use crate::program::console::Console;

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::clusters::Running;
 use super::documents::{self, STOPPED};
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cloud::digitalocean::Client;
 use crate::policy::Refusal;
 use crate::program::json::{info, operation, refused};

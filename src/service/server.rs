@@ -28,7 +28,7 @@ use tokio::time::{sleep, timeout};
 use super::clusters::Running;
 use super::function::{Function, parameters};
 use super::{AutoArgs, metrics};
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cloud::digitalocean::Client;
 use crate::config::{read_text, warn_if_readable};
 use crate::program::console::{Console, pretty};

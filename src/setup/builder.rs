@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use tokio_util::sync::CancellationToken;
+
 use super::inventory::is_member;
 use super::proposal::{Proposal, Wanted};
-use crate::cloud::{Cloud, CloudError, NewLoadBalancer};
+use crate::cloud::{CloudError, DynCloud, NewLoadBalancer};
 use crate::cluster::{Droplet, DropletId, Health, Image, LoadBalancer, Membership, Timing, elapsed};
 use crate::observe::health;
 
@@ -54,14 +56,14 @@ pub struct Cluster {
 }
 
 /// Creates what a cluster needs.
-pub struct Builder<'a, C> {
-    pub(super) cloud: &'a C,
+pub(crate) struct ClusterBuilder<'a> {
+    pub(super) cloud: &'a dyn DynCloud,
     pub(super) report: &'a dyn Fn(&str),
 }
 
-impl<'a, C: Cloud> Builder<'a, C> {
+impl<'a> ClusterBuilder<'a> {
     /// Returns a builder that reports its progress.
-    pub fn new(cloud: &'a C, report: &'a dyn Fn(&str)) -> Self {
+    pub fn new(cloud: &'a dyn DynCloud, report: &'a dyn Fn(&str)) -> Self {
         Self { cloud, report }
     }
 
@@ -71,7 +73,7 @@ impl<'a, C: Cloud> Builder<'a, C> {
         &self,
         proposal: &Proposal,
         power_off: bool,
-        stop: impl Future<Output = ()>,
+        stop: &CancellationToken,
     ) -> Result<Cluster, SetupError> {
         let base = &proposal.base;
         self.tag_base(proposal).await?;
@@ -101,7 +103,7 @@ impl<'a, C: Cloud> Builder<'a, C> {
         &self,
         proposal: &Proposal,
         power_off: bool,
-        stop: impl Future<Output = ()>,
+        stop: &CancellationToken,
     ) -> Result<Image, SetupError> {
         self.tag_base(proposal).await?;
         self.find_or_take_snapshot(proposal, power_off, stop).await
@@ -115,7 +117,7 @@ impl<'a, C: Cloud> Builder<'a, C> {
         &self,
         proposal: &Proposal,
         power_off: bool,
-        stop: impl Future<Output = ()>,
+        stop: &CancellationToken,
     ) -> Result<Image, SetupError> {
         match &proposal.snapshot {
             Wanted::Found(image) => Ok(image.clone()),
@@ -178,7 +180,7 @@ impl<'a, C: Cloud> Builder<'a, C> {
 
 /// Searches for the result of a request without a response, for as long as lists can be late. Otherwise it would be created twice.
 pub(super) async fn search<T, F: Future<Output = Result<Option<T>, CloudError>>>(
-    cloud: &impl Cloud,
+    cloud: &dyn DynCloud,
     report: &(impl Fn(&str) + ?Sized),
     error: &CloudError,
     find: impl Fn() -> F,

@@ -12,7 +12,8 @@ mod snapshot;
 mod steps;
 mod undo;
 
-pub use builder::{Builder, Cluster, SetupError};
+pub(crate) use builder::ClusterBuilder;
+pub use builder::{Cluster, SetupError};
 pub(crate) use ceiling::Ceiling;
 pub use inventory::{Configured, Inventory};
 pub use proposal::{Candidate, Proposal, ProposalError, Wanted, Wishes, propose};
@@ -21,6 +22,8 @@ pub(crate) use snapshot::SnapshotTaker;
 pub(crate) use steps::SNAPSHOT_MONTHLY_PER_GB;
 pub use steps::SetupStep;
 pub(crate) use undo::{TagRemoval, UndoError};
+
+pub use crate::compat::Builder;
 
 #[cfg(test)]
 mod tests;

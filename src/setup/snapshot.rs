@@ -4,9 +4,10 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use tokio_util::sync::CancellationToken;
 
-use super::builder::{Builder, Delays, SetupError, search};
-use crate::cloud::{ActionId, ActionStatus, Cloud, CloudError, DropletAction};
+use super::builder::{ClusterBuilder, Delays, SetupError, search};
+use crate::cloud::{ActionId, ActionStatus, CloudError, DropletAction, DynCloud};
 use crate::cluster::{Droplet, DropletId, DropletStatus, Image, elapsed, format_duration, power_on_tag};
 
 /// How long DigitalOcean takes for a snapshot.
@@ -21,13 +22,13 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
 /// How often the progress of a snapshot is reported.
 const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Takes snapshots. Unlike a [`Builder`], it can move between threads.
-pub(crate) struct SnapshotTaker<'a, C, R: ?Sized> {
-    pub cloud: &'a C,
+/// Takes snapshots. Unlike a [`ClusterBuilder`], it can move between threads.
+pub(crate) struct SnapshotTaker<'a, R: ?Sized> {
+    pub cloud: &'a dyn DynCloud,
     pub report: &'a R,
 }
 
-impl<C: Cloud, R: Fn(&str) + ?Sized> SnapshotTaker<'_, C, R> {
+impl<R: Fn(&str) + ?Sized> SnapshotTaker<'_, R> {
     /// Takes a snapshot. Unless one that exists or is being taken may be reused, it shows the droplet as it is now.
     pub async fn take(&self, droplet: &Droplet, name: &str, may_reuse: bool) -> Result<Image, SetupError> {
         let mut earlier = None;
@@ -129,18 +130,18 @@ impl SetupError {
     }
 }
 
-impl<C: Cloud> Builder<'_, C> {
+impl ClusterBuilder<'_> {
     /// Takes a snapshot of a droplet, or waits for the one that is being taken.
     pub async fn take_snapshot(&self, droplet: &Droplet, name: &str) -> Result<Image, SetupError> {
         SnapshotTaker { cloud: self.cloud, report: self.report }.take(droplet, name, true).await
     }
 
-    /// Shuts a droplet down and takes a snapshot. Powers the droplet on again, whatever fails, and as soon as `stop` resolves.
+    /// Shuts a droplet down and takes a snapshot. Powers the droplet on again, whatever fails, and as soon as `stop` is cancelled.
     pub(super) async fn take_snapshot_while_off(
         &self,
         droplet: &Droplet,
         name: &str,
-        stop: impl Future<Output = ()>,
+        stop: &CancellationToken,
     ) -> Result<Image, SetupError> {
         let tag = power_on_tag(droplet.id);
         self.cloud.add_tag(&tag, droplet.id).await?;
@@ -151,7 +152,7 @@ impl<C: Cloud> Builder<'_, C> {
         };
         let result = tokio::select! {
             result = snapshot => result,
-            () = stop => {
+            () = stop.cancelled() => {
                 self.say(&format!("If a snapshot of {} has started, it must finish first", droplet.name));
                 Err(SetupError::Stopped)
             }

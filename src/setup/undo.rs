@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use futures::future;
 
-use crate::cloud::{Cloud, CloudError, CloudErrorKind, ConsistentCloud, TagSummary};
+use crate::cloud::{CloudError, CloudErrorKind, ConsistentCloud, DynCloud, TagSummary};
 use crate::cluster::{
     ClusterSpec, Database, Firewall, LoadBalancer, Observation, Presence, Role, Tag, TagValue, elapsed,
     format_duration, format_time_left, plural,
 };
-use crate::observe::{MetricSelection, Observer};
+use crate::observe::{ClusterObserver, MetricSelection};
 use crate::policy::Refusal;
 use crate::scaling::{Lease, Nonces, Stop};
 
@@ -76,14 +76,14 @@ struct TagUsers<'a> {
 
 impl TagRemoval {
     /// Reads the cluster and lists its tags. `has_twin` says that another configured cluster has the same prefix.
-    pub async fn plan<C: Cloud>(
-        cloud: &Arc<C>,
+    pub async fn plan(
+        cloud: Arc<dyn DynCloud>,
         spec: &Arc<ClusterSpec>,
         keeps_clones: bool,
         has_twin: bool,
         databases: &[Database],
     ) -> Result<Self, UndoError> {
-        let observation = observer(cloud, spec).read().await?;
+        let observation = observer(&cloud, spec).read().await?;
         if let Some(lock) = observation.lock() {
             return Err(Refusal::in_flight(lock, observation.at).into());
         }
@@ -120,9 +120,9 @@ impl TagRemoval {
     }
 
     /// Removes the tags under the lock. Otherwise a clone that is being created could lose the tag that makes it ours.
-    pub async fn carry_out<C: Cloud>(
+    pub async fn carry_out(
         &self,
-        cloud: &Arc<ConsistentCloud<C>>,
+        cloud: &Arc<ConsistentCloud>,
         spec: &Arc<ClusterSpec>,
         nonces: &Nonces,
     ) -> Result<(), UndoError> {
@@ -135,11 +135,11 @@ impl TagRemoval {
         result
     }
 
-    async fn remove<C: Cloud>(
+    async fn remove(
         &self,
-        cloud: &Arc<ConsistentCloud<C>>,
+        cloud: &Arc<ConsistentCloud>,
         spec: &Arc<ClusterSpec>,
-        lease: Option<&Lease<ConsistentCloud<C>>>,
+        lease: Option<&Lease>,
     ) -> Result<(), UndoError> {
         if let Some(lease) = lease {
             lease.acquire().await?;
@@ -174,8 +174,8 @@ impl From<Stop> for UndoError {
     }
 }
 
-fn observer<C: Cloud>(cloud: &Arc<C>, spec: &Arc<ClusterSpec>) -> Observer<C> {
-    Observer::new(Arc::clone(cloud), Arc::clone(spec), MetricSelection::default())
+fn observer(cloud: &Arc<dyn DynCloud>, spec: &Arc<ClusterSpec>) -> ClusterObserver {
+    ClusterObserver::new(Arc::clone(cloud), Arc::clone(spec), MetricSelection::default())
 }
 
 fn check(observation: &Observation, spec: &ClusterSpec, keeps_clones: bool) -> Result<(), UndoError> {

@@ -25,10 +25,10 @@ use super::operation::OperationRunner;
 use super::presence::announce;
 use super::start::Shared;
 use super::{
-    ClusterSetup, ClusterState, Command, ConnectionState, Controller, DropletDetail, Evaluation, EventKind, Outage,
-    PastMetrics, detail, event,
+    ClusterController, ClusterSetup, ClusterState, Command, ConnectionState, DropletDetail, Evaluation, EventKind,
+    Outage, PastMetrics, detail, event,
 };
-use crate::cloud::{Cloud, CloudError, TagSummary};
+use crate::cloud::{CloudError, TagSummary};
 use crate::cluster::{Bill, DropletId, INVOICE_INTERVAL, Image, InvoiceItem, Metric, Observation, ScalingRecord};
 use crate::findings::Level;
 use crate::policy::{Policy, ScalingMode};
@@ -55,9 +55,9 @@ pub(super) struct Inbox {
 }
 
 /// The result of a job.
-enum ClusterJob<C> {
-    Refreshed(Box<Controller<C>>, Result<Evaluation, CloudError>),
-    CleanedUp(Box<Controller<C>>),
+enum ClusterJob {
+    Refreshed(Box<ClusterController>, Result<Evaluation, CloudError>),
+    CleanedUp(Box<ClusterController>),
     FetchedDetail(DropletDetail),
     ReadScalings(Result<Vec<TagSummary>, CloudError>),
     ReadInvoice(Result<Vec<InvoiceItem>, CloudError>),
@@ -66,8 +66,8 @@ enum ClusterJob<C> {
 }
 
 /// The task of one cluster.
-pub(super) struct ClusterTask<'a, C> {
-    shared: Arc<Shared<C>>,
+pub(super) struct ClusterTask<'a> {
+    shared: Arc<Shared>,
     index: usize,
     inbox: &'a mut Inbox,
     state: ClusterState,
@@ -75,9 +75,9 @@ pub(super) struct ClusterTask<'a, C> {
     needs_publish: bool,
     changes: Changes,
     /// `None` while a job is using it.
-    controller: Option<Box<Controller<C>>>,
-    runner: OperationRunner<C>,
-    jobs: JoinSet<ClusterJob<C>>,
+    controller: Option<Box<ClusterController>>,
+    runner: OperationRunner,
+    jobs: JoinSet<ClusterJob>,
     refresh_started: Instant,
     last_refresh: Instant,
     next_refresh: Instant,
@@ -105,16 +105,17 @@ pub(super) struct ClusterTask<'a, C> {
     fast_path: Option<FastPath>,
 }
 
-impl<'a, C: Cloud> ClusterTask<'a, C> {
+impl<'a> ClusterTask<'a> {
     /// Starts from the last published state. The first refresh starts after `delay`.
-    pub fn new(shared: Arc<Shared<C>>, index: usize, inbox: &'a mut Inbox, delay: Duration) -> Self {
+    pub fn new(shared: Arc<Shared>, index: usize, inbox: &'a mut Inbox, delay: Duration) -> Self {
         let mut state = shared.state.borrow().clusters[index].clone();
         let (cloud, nonces, journal_writer) =
             (Arc::clone(&shared.cloud), Arc::clone(&shared.nonces), shared.journal_writer.clone());
         mark_crashed(&mut state, cloud.clock().now());
         snapshot::forget_release(&mut state, cloud.clock().now());
         let range = state.history.range;
-        let controller = Controller::new(cloud, Arc::clone(&state.spec), Arc::clone(&inbox.policy), &[], range, nonces);
+        let controller =
+            ClusterController::new(cloud, Arc::clone(&state.spec), Arc::clone(&inbox.policy), &[], range, nonces);
         let controller = controller.with_journal(journal_writer).with_upgrade(shared.refusal.is_none());
         let controller = Box::new(controller.with_checks_beside_refresh());
         let (sender, progress) = mpsc::unbounded_channel();
@@ -237,7 +238,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
     }
 
     /// Tells other machines whether this one scales the cluster, if autoscaling is on here.
-    fn announce(&self, is_on: bool) -> impl Future<Output = ()> + Send + use<C> {
+    fn announce(&self, is_on: bool) -> impl Future<Output = ()> + Send + use<> {
         let is_scaling =
             self.state.auto && self.shared.refusal.is_none() && self.state.policy.mode != ScalingMode::Advise;
         let observation = self.state.observation.clone().filter(|_| is_scaling);
@@ -264,7 +265,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         });
     }
 
-    fn handle_job(&mut self, job: Result<ClusterJob<C>, JoinError>) {
+    fn handle_job(&mut self, job: Result<ClusterJob, JoinError>) {
         match job {
             Ok(ClusterJob::Refreshed(controller, result)) => {
                 self.last_refresh = Instant::now();
@@ -313,7 +314,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         }
     }
 
-    fn handle_evaluation(&mut self, mut controller: Box<Controller<C>>, evaluation: &Evaluation) {
+    fn handle_evaluation(&mut self, mut controller: Box<ClusterController>, evaluation: &Evaluation) {
         let observation = &evaluation.observation;
         self.retry_at = None;
         self.state.connection = ConnectionState::Live;
@@ -399,7 +400,7 @@ impl<'a, C: Cloud> ClusterTask<'a, C> {
         self.needs_publish = true;
     }
 
-    fn update_history(&mut self, controller: &Controller<C>) {
+    fn update_history(&mut self, controller: &ClusterController) {
         let (samples, range) = controller.history();
         if self.samples_revision == Some(samples.revision()) && self.state.history.range == range {
             return;

@@ -3,25 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::OptionFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use jiff::Timestamp;
 
 use super::drains::Drains;
-use super::driver::Driver;
 use super::operation::OperationRunner;
 use super::presence::announce;
 use super::upgrade::{Upgrade, adopt_former_clones};
-use crate::cloud::{Cloud, CloudError, ConsistentCloud};
+use crate::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::cluster::{ClusterSpec, LiveLoad, Metric, Observation, Series, parse_releasing};
 use crate::findings::{Finding, findings, other_limits};
 use crate::journal::{Journal, JournalWriter};
 use crate::next::{Goal, Situation, decided_change};
-use crate::observe::{MetricSelection, Observer, Samples};
+use crate::observe::{ClusterObserver, MetricSelection, Samples};
 use crate::policy::{Decision, ForecastMode, Policy, ScalingAction, ScalingMode, decide};
-use crate::scaling::{
-    Change, Nonces, Operation, OperationState, Order, Reporter, delete_tags, expired_tags, has_recent_unused_tags,
-    unused_tags,
-};
+use crate::scaling::{Change, Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags};
 
 /// How often the whole account is searched for unused tags.
 const TAG_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
@@ -59,12 +55,12 @@ impl Evaluation {
 type SaveRequests = Arc<dyn Fn(&Series) + Send + Sync>;
 
 /// Controls one cluster.
-pub struct Controller<C> {
+pub(crate) struct ClusterController {
     pub(super) spec: Arc<ClusterSpec>,
     /// The configured policy.
     pub(super) policy: Arc<Policy>,
-    pub(super) cloud: Arc<C>,
-    pub(super) observer: Observer<C>,
+    pub(super) cloud: Arc<dyn DynCloud>,
+    pub(super) observer: ClusterObserver,
     pub(super) drains: Drains,
     /// What the fast path has measured, for the next evaluation.
     pub(super) live: Option<LiveLoad>,
@@ -76,10 +72,10 @@ pub struct Controller<C> {
     must_upgrade: bool,
 }
 
-impl<C: Cloud> Controller<C> {
+impl ClusterController {
     /// Returns a controller that also reads the metrics in `shown`. `range` is the period that the history covers.
     pub fn new(
-        cloud: Arc<C>,
+        cloud: Arc<dyn DynCloud>,
         spec: Arc<ClusterSpec>,
         policy: Arc<Policy>,
         shown: &[Metric],
@@ -94,8 +90,8 @@ impl<C: Cloud> Controller<C> {
             health_range,
             has_forecast: policy.forecast != ForecastMode::Off,
         };
-        let observer =
-            Observer::new(Arc::clone(&cloud), Arc::clone(&spec), selection).with_own_metrics(&policy.own_metrics);
+        let observer = ClusterObserver::new(Arc::clone(&cloud), Arc::clone(&spec), selection)
+            .with_own_metrics(&policy.own_metrics);
         let journal = Journal::new(&spec.name, cloud.clock().clone(), None);
         let mut controller = Self {
             spec,
@@ -122,7 +118,7 @@ impl<C: Cloud> Controller<C> {
     }
 
     /// Shares its writes with this handle, and shows those of the handle.
-    pub(crate) fn with_writes_of(self, cloud: Arc<ConsistentCloud<C>>) -> Self {
+    pub(crate) fn with_writes_of(self, cloud: Arc<ConsistentCloud>) -> Self {
         Self { observer: self.observer.with_writes_of(cloud), ..self }
     }
 
@@ -133,8 +129,8 @@ impl<C: Cloud> Controller<C> {
 
     /// Starts with the requests that the forecast needs, and gives the current ones to `save` after each evaluation.
     #[must_use]
-    pub fn with_requests(self, requests: Series, save: impl Fn(&Series) + Send + Sync + 'static) -> Self {
-        Self { observer: self.observer.with_requests(requests), save_requests: Some(Arc::new(save)), ..self }
+    pub fn with_requests(self, requests: Series, save: SaveRequests) -> Self {
+        Self { observer: self.observer.with_requests(requests), save_requests: Some(save), ..self }
     }
 
     /// Adopts the clones of version `2f7c62e` in the next evaluation, unless the policy only gives advice.
@@ -163,28 +159,30 @@ impl<C: Cloud> Controller<C> {
     }
 
     /// Reads the cluster and decides. Changes nothing but the tags of clones that [`Self::with_upgrade`] adopts.
-    pub async fn evaluate(&mut self) -> Result<Evaluation, CloudError> {
-        let mut observation = Box::pin(self.observer.observe()).await?;
-        if self.prepare(&observation).await {
-            observation = Box::pin(self.observer.observe()).await?;
-        }
-        if let Some(save) = &self.save_requests {
-            save(&observation.requests);
-        }
-        observation.live = self.live.take();
-        let policy = Arc::new(self.policy.in_force(&observation));
-        let mut decision = decide(&observation, &self.spec, &policy);
-        if decision.wanted == ScalingAction::Up && policy.room(&observation, &self.spec).0 > 0 {
-            Box::pin(self.observer.count_other_droplets(&mut observation)).await;
-            decision = decide(&observation, &self.spec, &policy);
-        }
-        let mut findings = findings(&observation, &self.spec, &policy);
-        findings.extend(other_limits(&observation, &self.policy));
-        Ok(Evaluation {
-            decision: Arc::new(decision),
-            findings: Arc::new(findings),
-            observation: Arc::new(observation),
-            policy,
+    pub fn evaluate(&mut self) -> BoxFuture<'_, Result<Evaluation, CloudError>> {
+        Box::pin(async move {
+            let mut observation = self.observer.observe().await?;
+            if self.prepare(&observation).await {
+                observation = self.observer.observe().await?;
+            }
+            if let Some(save) = &self.save_requests {
+                save(&observation.requests);
+            }
+            observation.live = self.live.take();
+            let policy = Arc::new(self.policy.in_force(&observation));
+            let mut decision = decide(&observation, &self.spec, &policy);
+            if decision.wanted == ScalingAction::Up && policy.room(&observation, &self.spec).0 > 0 {
+                Box::pin(self.observer.count_other_droplets(&mut observation)).await;
+                decision = decide(&observation, &self.spec, &policy);
+            }
+            let mut findings = findings(&observation, &self.spec, &policy);
+            findings.extend(other_limits(&observation, &self.policy));
+            Ok(Evaluation {
+                decision: Arc::new(decision),
+                findings: Arc::new(findings),
+                observation: Arc::new(observation),
+                policy,
+            })
         })
     }
 
@@ -197,12 +195,8 @@ impl<C: Cloud> Controller<C> {
 
     /// Reads what the start of a release is checked against. Like [`Self::evaluate`], but without metrics.
     pub async fn read_for_release(&mut self) -> Result<Observation, CloudError> {
-        let observation = Box::pin(self.observer.read_for_release()).await?;
-        if self.prepare(&observation).await {
-            Box::pin(self.observer.read_for_release()).await
-        } else {
-            Ok(observation)
-        }
+        let observation = self.observer.read_for_release().await?;
+        if self.prepare(&observation).await { self.observer.read_for_release().await } else { Ok(observation) }
     }
 
     /// Gives the journal the account, and adopts former clones. Returns true if that has changed the cluster.
@@ -232,7 +226,7 @@ impl<C: Cloud> Controller<C> {
         if tags.is_empty() {
             return;
         }
-        match delete_tags(&*self.cloud, &tags).await {
+        match delete_each_tag(&*self.cloud, &tags).await {
             Ok(()) => tracing::debug!(?tags, "deleted expired tags"),
             Err(error) => tracing::warn!(cluster = self.spec.name, "Cannot delete expired tags: {error}"),
         }
@@ -255,7 +249,7 @@ impl<C: Cloud> Controller<C> {
     }
 
     /// Returns a runner for an operation, so that this controller can keep refreshing.
-    pub(super) fn runner(&self) -> OperationRunner<C> {
+    pub(crate) fn runner(&self) -> OperationRunner {
         OperationRunner {
             cloud: Arc::clone(&self.cloud),
             spec: Arc::clone(&self.spec),
@@ -266,36 +260,8 @@ impl<C: Cloud> Controller<C> {
         }
     }
 
-    /// Runs an operation until it ends. When `stop` resolves, it releases its lock and ends early. Any
-    /// controller can continue it.
-    pub async fn run(&self, operation: Operation, report: Reporter, stop: impl Future<Output = ()>) -> OperationState {
-        self.run_order(operation.into(), report, stop).await
-    }
-
-    pub(crate) async fn run_order(
-        &self,
-        order: Order,
-        report: Reporter,
-        stop: impl Future<Output = ()>,
-    ) -> OperationState {
-        Box::pin(self.runner().run(order, report, stop)).await
-    }
-
-    /// Does what autoscaling does after an evaluation: tells other machines about it, deletes expired tags, and runs the operation that
-    /// is due. Changes nothing if the policy only gives advice.
-    pub async fn act(
-        &mut self,
-        evaluation: &Evaluation,
-        report: Reporter,
-        stop: impl Future<Output = ()>,
-    ) -> Option<OperationState> {
-        self.start_round(&evaluation.observation).await;
-        let mut driver = Driver::new(self, &|_| {}, report, stop).knowing(Some(Arc::clone(&evaluation.observation)));
-        driver.pursue(&evaluation.goal()).await.1.pop()
-    }
-
     /// Stops the machines that would add clones without `clone.prepare`, even before this one's first operation.
-    pub(super) fn demand_preparation(&self, observation: &Observation) -> Option<impl Future<Output = ()> + use<C>> {
+    pub(super) fn demand_preparation(&self, observation: &Observation) -> Option<impl Future<Output = ()> + use<>> {
         let (tag, base) = (self.observer.missing_preparation_tag()?.clone(), observation.base?);
         let (cloud, cluster) = (Arc::clone(self.observer.cloud()), self.spec.name.clone());
         Some(async move {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future;
 
 use super::{DetailSeries, DropletDetail, Quantity};
-use crate::cloud::{Cloud, CloudError, Window};
+use crate::cloud::{CloudError, DynCloud, Window};
 use crate::cluster::{DropletId, DropletSeries, LabelledSeries, Unit, short_list};
 use crate::text::clean;
 
@@ -82,7 +82,7 @@ impl DetailSource {
 
 /// Fetches details of a droplet, with series of the last `range`. `before` is what was fetched earlier.
 pub async fn fetch(
-    cloud: &impl Cloud,
+    cloud: &dyn DynCloud,
     droplet: DropletId,
     range: Duration,
     before: Option<&DropletDetail>,

@@ -7,8 +7,7 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, timeout_at};
 
-use super::Controller;
-use crate::cloud::Cloud;
+use super::ClusterController;
 use crate::cluster::{Droplet, DropletId, Observation};
 use crate::next::clones_to_drain;
 use crate::scaling::{DrainAnswer, ask_if_idle};
@@ -45,7 +44,7 @@ impl Drains {
     }
 }
 
-impl<C: Cloud> Controller<C> {
+impl ClusterController {
     /// Starts the command for each finishing clone, unless it still runs for that one.
     pub(crate) fn start_drains(&mut self, observation: &Observation) {
         let clones = clones_to_drain(observation, &self.spec);

@@ -6,15 +6,17 @@
 //! - A rejected token ends it. After any other error of the API, it reads again.
 //! - It gives up after [`PATIENCE`] of errors or obstacles. What ends without help is waited for: it says what it waits for, and repeats that every few minutes.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::Shared;
+use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
-use super::Controller;
-use crate::cloud::{Cloud, CloudError};
+use super::ClusterController;
+use crate::cloud::CloudError;
 use crate::cluster::{Nonce, Observation};
 use crate::next::{Attempts, Delay, Goal, Next, NextOperation, Obstacle, Situation, next};
 use crate::policy::Refusal;
@@ -52,11 +54,11 @@ pub(crate) enum Halt {
 }
 
 /// Pursues goals on one cluster, one after another.
-pub(crate) struct Driver<'a, C, S: Future> {
-    pub(super) controller: &'a mut Controller<C>,
+pub(crate) struct Driver<'a> {
+    pub(super) controller: &'a mut ClusterController,
     pub(super) say: Say<'a>,
     report: Reporter,
-    stop: Shared<S>,
+    stop: CancellationToken,
     /// The cluster as it was last known.
     pub observation: Option<Arc<Observation>>,
     /// Whether nothing has happened since the cluster was read.
@@ -75,13 +77,13 @@ pub(crate) struct Driver<'a, C, S: Future> {
     newest_release: (Option<u32>, Instant),
 }
 
-impl<'a, C: Cloud, S: Future<Output = ()>> Driver<'a, C, S> {
-    pub fn new(controller: &'a mut Controller<C>, say: Say<'a>, report: Reporter, stop: S) -> Self {
+impl<'a> Driver<'a> {
+    pub fn new(controller: &'a mut ClusterController, say: Say<'a>, report: Reporter, stop: CancellationToken) -> Self {
         Self {
             controller,
             say,
             report,
-            stop: stop.shared(),
+            stop,
             observation: None,
             is_current: false,
             attempts: Attempts::default(),
@@ -101,39 +103,41 @@ impl<'a, C: Cloud, S: Future<Output = ()>> Driver<'a, C, S> {
 
     /// Works towards a goal until nothing more is to be done. Also returns the operations that this took, whatever their results.
     pub async fn pursue(&mut self, goal: &Goal) -> (Result<(), Halt>, Vec<OperationState>) {
-        let end = Box::pin(self.follow(goal)).await;
+        let end = self.follow(goal).await;
         self.is_current = false;
         (end, std::mem::take(&mut self.attempts).operations)
     }
 
-    async fn follow(&mut self, goal: &Goal) -> Result<(), Halt> {
-        let (spec, mut last) = (Arc::clone(&self.controller.spec), None);
-        loop {
-            let Some(observation) = self.look(goal).await? else { continue };
-            let policy = self.controller.policy.in_force(&observation);
-            let situation = Situation { observation: &observation, spec: &spec, policy: &policy };
-            if goal.asks_workers(situation, &self.attempts) {
-                self.controller.start_drains(&observation);
-            }
-            let answer = next(goal, situation, &self.attempts);
-            let operation = match (answer.clone(), last.take()) {
-                (answer, _) if goal.is_ended_at(&answer) => return Ok(()),
-                // An operation that has not changed anything is repeated only after a while.
-                (Next::Do(operation), last) if last.as_ref() != Some(&operation) => operation,
-                // It plans again with the lock, and the journal gets its refusal.
-                (Next::Blocked(Obstacle::Refused(Some(order), _)), _) if matches!(goal, Goal::Autoscale(_)) => {
-                    order.into()
+    fn follow<'b>(&'b mut self, goal: &'b Goal) -> BoxFuture<'b, Result<(), Halt>> {
+        Box::pin(async move {
+            let (spec, mut last) = (Arc::clone(&self.controller.spec), None);
+            loop {
+                let Some(observation) = self.look(goal).await? else { continue };
+                let policy = self.controller.policy.in_force(&observation);
+                let situation = Situation { observation: &observation, spec: &spec, policy: &policy };
+                if goal.asks_workers(situation, &self.attempts) {
+                    self.controller.start_drains(&observation);
                 }
-                _ => {
-                    self.wait(answer, situation).await?;
-                    continue;
+                let answer = next(goal, situation, &self.attempts);
+                let operation = match (answer.clone(), last.take()) {
+                    (answer, _) if goal.is_ended_at(&answer) => return Ok(()),
+                    // An operation that has not changed anything is repeated only after a while.
+                    (Next::Do(operation), last) if last.as_ref() != Some(&operation) => operation,
+                    // It plans again with the lock, and the journal gets its refusal.
+                    (Next::Blocked(Obstacle::Refused(Some(order), _)), _) if matches!(goal, Goal::Autoscale(_)) => {
+                        order.into()
+                    }
+                    _ => {
+                        self.wait(answer, situation).await?;
+                        continue;
+                    }
+                };
+                if self.run(goal, &operation, &observation).await? {
+                    return Ok(());
                 }
-            };
-            if self.run(goal, &operation, &observation).await? {
-                return Ok(());
+                last = Some(operation);
             }
-            last = Some(operation);
-        }
+        })
     }
 
     /// Reads what the goal needs. Returns `None` after an outdated response or an error, once it is time for the next attempt.
@@ -151,13 +155,13 @@ impl<'a, C: Cloud, S: Future<Output = ()>> Driver<'a, C, S> {
                 }
             }
         };
-        let read = unless_stopped(self.stop.clone(), Box::pin(read)).await?;
+        let read = unless_stopped(&self.stop, Box::pin(read)).await?;
         self.accept(read).await
     }
 
     /// Like [`Self::look`], for only the droplets and their tags.
     pub(super) async fn glance(&mut self) -> Result<Option<Arc<Observation>>, Halt> {
-        let read = unless_stopped(self.stop.clone(), Box::pin(self.controller.observer.read())).await?;
+        let read = unless_stopped(&self.stop, self.controller.observer.read()).await?;
         self.accept(read).await
     }
 
@@ -196,17 +200,18 @@ impl<'a, C: Cloud, S: Future<Output = ()>> Driver<'a, C, S> {
         if let Some(text) = &operation.announcement {
             self.say_once(text, text);
         }
-        unless_stopped(self.stop.clone(), Box::pin(self.prepare(goal, operation, observation))).await?;
-        let running = self.controller.run_order(operation.order.clone(), Arc::clone(&self.report), self.stop.clone());
+        unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, operation, observation))).await?;
+        let running =
+            self.controller.runner().run(operation.order.clone(), Arc::clone(&self.report), self.stop.clone());
         let state = tokio::select! {
             biased;
             state = running => state,
-            () = self.stop.clone().then(|()| sleep(STOP_TIMEOUT)) => return Err(Halt::Abandoned),
+            () = self.stop.cancelled().then(|()| sleep(STOP_TIMEOUT)) => return Err(Halt::Abandoned),
         };
         let (is_end, outcome) = (goal.is_ended_by(&operation.order, &state), state.outcome.clone());
         self.own_lock = Some(state.nonce.clone());
         self.attempts.operations.push(state);
-        let Some(outcome) = outcome.filter(|_| self.stop.peek().is_none()) else { return Err(Halt::Interrupted) };
+        let Some(outcome) = outcome.filter(|_| !self.stop.is_cancelled()) else { return Err(Halt::Interrupted) };
         // The caller reports the end, and all results of the other goals.
         let is_told = matches!(goal, Goal::Roll(_) | Goal::Deploy(_) | Goal::Release(_) | Goal::Discard(..));
         let is_last = if outcome.is_done() { operation.step == Some(StepAction::Finish) } else { is_end };
@@ -281,11 +286,11 @@ impl<'a, C: Cloud, S: Future<Output = ()>> Driver<'a, C, S> {
     }
 
     async fn wait_for_drains(&mut self, longest: Duration) -> Result<bool, Halt> {
-        unless_stopped(self.stop.clone(), self.controller.wait_for_drains(longest)).await
+        unless_stopped(&self.stop, self.controller.wait_for_drains(longest)).await
     }
 
     async fn sleep(&mut self, duration: Duration) -> Result<(), Halt> {
-        timeout(duration, self.stop.clone()).await.map_or(Ok(()), |()| Err(Halt::Stopped))
+        timeout(duration, self.stop.cancelled()).await.map_or(Ok(()), |()| Err(Halt::Stopped))
     }
 
     fn check_patience(&mut self, why: String) -> Result<(), Halt> {
@@ -306,10 +311,25 @@ fn check_patience(since: &mut Option<Instant>, why: String) -> Result<(), Halt> 
     if since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE { Err(Halt::GaveUp(why)) } else { Ok(()) }
 }
 
-async fn unless_stopped<T>(stop: impl Future<Output = ()>, work: impl Future<Output = T>) -> Result<T, Halt> {
+/// Runs `work` to its end, with a token that is cancelled when `stop` resolves.
+pub(crate) async fn cancelled_by<W: Future>(
+    stop: impl Future<Output = ()>,
+    work: impl FnOnce(CancellationToken) -> W,
+) -> W::Output {
+    let token = CancellationToken::new();
+    let mut work = pin!(work(token.clone()));
     tokio::select! {
         biased;
-        () = stop => Err(Halt::Stopped),
+        () = stop => token.cancel(),
+        result = &mut work => return result,
+    }
+    work.await
+}
+
+async fn unless_stopped<T>(stop: &CancellationToken, work: impl Future<Output = T>) -> Result<T, Halt> {
+    tokio::select! {
+        biased;
+        () = stop.cancelled() => Err(Halt::Stopped),
         result = work => Ok(result),
     }
 }

@@ -26,8 +26,9 @@ mod upgrade;
 #[doc(hidden)]
 pub use account::{AccountSetup, AccountState};
 pub use command::{Command, DemoCommand};
-pub use controller::{Controller, Evaluation};
-pub(crate) use driver::{Driver, Halt};
+pub(crate) use controller::ClusterController;
+pub use controller::Evaluation;
+pub(crate) use driver::{Driver, Halt, cancelled_by};
 pub use event::{Event, EventKind};
 pub use outage::{Outage, Retry};
 pub use release::{ReleaseEnd, ReleaseError};
@@ -39,5 +40,6 @@ pub use state::{
     cluster_flag,
 };
 
+pub use crate::compat::Controller;
 #[doc(hidden)]
 pub use crate::next::allows_next;

@@ -2,25 +2,28 @@
 
 use std::sync::Arc;
 
-use crate::cloud::{Cloud, RecentRequests};
+use futures::future::BoxFuture;
+use tokio_util::sync::CancellationToken;
+
+use crate::cloud::{DynCloud, RecentRequests};
 use crate::cluster::ClusterSpec;
 use crate::journal::Journal;
-use crate::observe::Observer;
+use crate::observe::ClusterObserver;
 use crate::policy::Policy;
-use crate::scaling::{Nonces, OperationState, Order, Reporter, Scaler};
+use crate::scaling::{ClusterScaler, Nonces, OperationState, Order, Reporter};
 
 /// Runs the operations of one cluster, and records them in the journal.
-pub struct OperationRunner<C> {
-    pub(super) cloud: Arc<C>,
+pub struct OperationRunner {
+    pub(super) cloud: Arc<dyn DynCloud>,
     pub(super) spec: Arc<ClusterSpec>,
     /// The configured policy.
     pub(super) policy: Arc<Policy>,
     pub(super) nonces: Nonces,
-    pub(super) observer: Observer<C>,
+    pub(super) observer: ClusterObserver,
     pub(super) journal: Journal,
 }
 
-impl<C: Cloud> OperationRunner<C> {
+impl OperationRunner {
     /// Another runner for the same cluster.
     pub fn fork(&self) -> Self {
         let (cloud, spec, policy) = (Arc::clone(&self.cloud), Arc::clone(&self.spec), Arc::clone(&self.policy));
@@ -28,22 +31,24 @@ impl<C: Cloud> OperationRunner<C> {
         Self { cloud, spec, policy, nonces, observer, journal }
     }
 
-    /// Runs an operation until it ends. When `stop` resolves, it releases its lock and ends, and any controller can finish it.
-    pub async fn run(self, order: Order, report: Reporter, stop: impl Future<Output = ()>) -> OperationState {
-        let recent = RecentRequests::default();
-        let cloud = Arc::new(self.cloud.with_log(&recent));
-        let observer = self.observer.with_cloud(Arc::clone(&cloud));
-        let scaler =
-            Scaler::new(cloud, self.spec, self.policy, self.nonces).recording_output(self.journal.output_recorder());
-        let report = self.journal.record_order(&order, recent, report);
-        let mut running = Box::pin(scaler.run_order(observer, order, report));
-        tokio::select! {
-            biased;
-            state = &mut running => state,
-            () = stop => {
-                scaler.stop();
-                running.await
+    /// Runs an operation until it ends. When `stop` is cancelled, it releases its lock and ends, and any controller can finish it.
+    pub fn run(self, order: Order, report: Reporter, stop: CancellationToken) -> BoxFuture<'static, OperationState> {
+        Box::pin(async move {
+            let recent = RecentRequests::default();
+            let cloud = self.cloud.with_log(&recent);
+            let observer = self.observer.with_cloud(Arc::clone(&cloud));
+            let scaler = ClusterScaler::new(cloud, self.spec, self.policy, self.nonces)
+                .recording_output(self.journal.output_recorder());
+            let report = self.journal.record_order(&order, recent, report);
+            let mut running = scaler.run(observer, order, report);
+            tokio::select! {
+                biased;
+                state = &mut running => state,
+                () = stop.cancelled() => {
+                    scaler.stop();
+                    running.await
+                }
             }
-        }
+        })
     }
 }

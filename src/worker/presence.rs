@@ -1,20 +1,26 @@
 //! Tells other machines that this one scales a cluster.
 
-use crate::cloud::{Cloud, CloudError};
+use crate::cloud::{CloudError, DynCloud};
 use crate::cluster::{ClusterSpec, Observation, Presence, Problem};
 use crate::policy::Policy;
-use crate::scaling::{delete_tags, host_name};
+use crate::scaling::{delete_each_tag, host_name};
 
 /// Writes this machine's tag if it has changed or has to be renewed, and deletes the ones before it. After an error, the next
 /// evaluation tries again.
-pub async fn announce(cloud: &impl Cloud, spec: &ClusterSpec, policy: &Policy, observation: &Observation, is_on: bool) {
+pub async fn announce(
+    cloud: &dyn DynCloud,
+    spec: &ClusterSpec,
+    policy: &Policy,
+    observation: &Observation,
+    is_on: bool,
+) {
     if let Err(error) = write(cloud, spec, policy, observation, is_on).await {
         tracing::debug!(cluster = spec.name, "Cannot tell other machines whether this one scales: {error}");
     }
 }
 
 async fn write(
-    cloud: &impl Cloud,
+    cloud: &dyn DynCloud,
     spec: &ClusterSpec,
     policy: &Policy,
     observation: &Observation,
@@ -29,5 +35,5 @@ async fn write(
     }
     cloud.add_tag(&new.tag(&spec.clone_prefix), base).await?;
     let old: Vec<String> = own.into_iter().filter(|old| **old != new).map(|old| old.tag(&spec.clone_prefix)).collect();
-    delete_tags(cloud, &old).await
+    delete_each_tag(cloud, &old).await
 }

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use super::Controller;
+use tokio_util::sync::CancellationToken;
+
+use super::ClusterController;
 use super::driver::{Driver, Halt};
-use crate::cloud::{Cloud, CloudError};
+use crate::cloud::CloudError;
 use crate::cluster::{Metric, Observation};
 use crate::next::{Goal, Obstacle};
 use crate::policy::Refusal;
@@ -52,14 +54,14 @@ pub struct ReleaseEnd {
     pub observation: Option<Observation>,
 }
 
-impl<C: Cloud> Controller<C> {
-    /// Starts a release, or continues it, and makes its steps until it has ended or `stop` resolves. `say` gets what happens.
+impl ClusterController {
+    /// Starts a release, or continues it, and makes its steps until it has ended or `stop` is cancelled. `say` gets what happens.
     pub async fn release(
         &mut self,
         deployment: &Deployment,
         say: &(dyn Fn(&str) + Sync),
         report: Reporter,
-        stop: impl Future<Output = ()>,
+        stop: CancellationToken,
     ) -> ReleaseEnd {
         let mut driver = Driver::new(self, say, report, stop);
         let result = driver.release(deployment).await;
@@ -67,7 +69,7 @@ impl<C: Cloud> Controller<C> {
     }
 }
 
-impl<C: Cloud, S: Future<Output = ()>> Driver<'_, C, S> {
+impl Driver<'_> {
     async fn release(&mut self, deployment: &Deployment) -> Result<(), ReleaseError> {
         let (end, mut starts) = self.pursue(&Goal::Deploy(deployment.clone())).await;
         let outcome = starts.pop().and_then(|start| start.outcome);
@@ -86,7 +88,7 @@ impl<C: Cloud, S: Future<Output = ()>> Driver<'_, C, S> {
 
     /// Replaces what is known by the cluster right after the start. Even an interrupted start may have taken effect.
     fn assume_started(&mut self, deployment: &Deployment) {
-        let Controller { spec, policy, .. } = &*self.controller;
+        let ClusterController { spec, policy, .. } = &*self.controller;
         if let Some(seen) = &self.observation
             && let Ok(ReleaseStart::Write(after)) = deployment.check(seen, spec, &policy.in_force(seen))
         {

@@ -13,7 +13,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::account::AccountTask;
 use super::cluster_task::{ClusterTask, Inbox, Instruction};
 use super::{AccountSetup, AccountState, AppState, ClusterState, Command, DemoCommand, EventKind, event};
-use crate::cloud::Cloud;
+use crate::cloud::{Cloud, DynCloud};
 use crate::cluster::ClusterSpec;
 use crate::journal::JournalWriter;
 use crate::live::LiveSource;
@@ -115,8 +115,8 @@ impl Handle {
 }
 
 /// The resources that all tasks share.
-pub(super) struct Shared<C> {
-    pub cloud: Arc<C>,
+pub(super) struct Shared {
+    pub cloud: Arc<dyn DynCloud>,
     pub state: watch::Sender<Arc<AppState>>,
     pub nonces: Nonces,
     pub journal_writer: Option<Arc<JournalWriter>>,
@@ -127,7 +127,7 @@ pub(super) struct Shared<C> {
     pub stopped: CancellationToken,
 }
 
-impl<C: Cloud> Shared<C> {
+impl Shared {
     /// Changes what is published of a cluster.
     pub fn update(&self, index: usize, change: impl FnOnce(&mut ClusterState)) {
         self.state.send_modify(|state| {
@@ -145,6 +145,10 @@ impl<C: Cloud> Shared<C> {
 /// Starts the worker on the current runtime.
 #[must_use]
 pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
+    spawn_tasks(cloud, setup)
+}
+
+fn spawn_tasks(cloud: Arc<dyn DynCloud>, setup: Setup) -> Handle {
     let (commands, received) = mpsc::channel(MAX_WAITING_COMMANDS);
     let (orders, ordered) = mpsc::unbounded_channel();
     let stopped = CancellationToken::new();
@@ -191,7 +195,12 @@ pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
     Handle { state, commands, orders, stop }
 }
 
-fn initial_state(cloud: &impl Cloud, setup: &Setup, cluster: &ClusterSetup, refusal: Option<&Refusal>) -> ClusterState {
+fn initial_state(
+    cloud: &dyn DynCloud,
+    setup: &Setup,
+    cluster: &ClusterSetup,
+    refusal: Option<&Refusal>,
+) -> ClusterState {
     let state = ClusterState::new(Arc::clone(&cluster.spec), Arc::clone(&cluster.policy), setup.range);
     let mut state = ClusterState { auto: cluster.auto && refusal.is_none(), ..state };
     if let Some(refusal) = refusal.filter(|_| cluster.auto) {
@@ -201,7 +210,7 @@ fn initial_state(cloud: &impl Cloud, setup: &Setup, cluster: &ClusterSetup, refu
 }
 
 /// Runs the task of a cluster, and restarts it after a crash or with a new configuration.
-async fn run_cluster<C: Cloud>(shared: Arc<Shared<C>>, index: usize, mut inbox: Inbox) {
+async fn run_cluster(shared: Arc<Shared>, index: usize, mut inbox: Inbox) {
     let mut delay = Duration::ZERO;
     loop {
         let task = ClusterTask::new(Arc::clone(&shared), index, &mut inbox, delay);

@@ -1,6 +1,6 @@
 //! Adopts the clones that version `2f7c62e` created. They have no ownership tag, but its journal names them.
 
-use crate::cloud::Cloud;
+use crate::cloud::{ConsistentCloud, DynCloud};
 use crate::cluster::{ClusterSpec, Droplet, Observation, Role, clone_number, short_list};
 use crate::journal::Journal;
 use crate::scaling::{AdoptError, Nonces, adopt, check_adoptable};
@@ -19,7 +19,7 @@ pub(super) enum Upgrade {
 
 /// Adopts them. Each is adopted only once: a person may disown it later.
 pub(super) async fn adopt_former_clones(
-    cloud: &impl Cloud,
+    cloud: &ConsistentCloud,
     spec: &ClusterSpec,
     observation: &Observation,
     journal: &Journal,
@@ -58,7 +58,7 @@ pub(super) async fn adopt_former_clones(
 }
 
 async fn adopt_all(
-    cloud: &impl Cloud,
+    cloud: &ConsistentCloud,
     spec: &ClusterSpec,
     observation: &Observation,
     clones: &[&Droplet],

@@ -29,7 +29,7 @@ fn members(balancer: &LoadBalancerId, droplets: &[DropletId], is_listed: bool) -
     droplets.iter().map(|id| Fact::Member { balancer: balancer.clone(), id: *id, is_listed }).collect()
 }
 
-impl<C: Cloud> ConsistentCloud<C> {
+impl ConsistentCloud {
     async fn change_power(
         &self,
         id: DropletId,
@@ -42,9 +42,9 @@ impl<C: Cloud> ConsistentCloud<C> {
     }
 }
 
-impl<C: Cloud> Cloud for ConsistentCloud<C> {
+impl Cloud for ConsistentCloud {
     fn with_log(&self, recent: &RecentRequests) -> Self {
-        self.with_client(Arc::new(self.cloud.with_log(recent)))
+        self.with_client(self.cloud.with_log(recent))
     }
 
     async fn droplets(&self, tag: &str) -> Result<Vec<Droplet>> {

@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 use writes::{Attempt, CONFIRMATIONS, Stamp, Writes};
 
-use super::{Cloud, CloudError, Result};
+use super::{CloudError, DynCloud, Result};
 use crate::cluster::{ClusterSpec, Droplet, DropletId, DropletStatus, Timing};
 
 /// A shorter wait is not reported.
@@ -35,22 +35,16 @@ struct SharedWrites {
 }
 
 /// Repeats reads until they show the writes that were made before.
-#[derive(Debug)]
-pub(crate) struct ConsistentCloud<C> {
-    cloud: Arc<C>,
+#[derive(Clone)]
+pub(crate) struct ConsistentCloud {
+    cloud: Arc<dyn DynCloud>,
     shared: Arc<SharedWrites>,
     strict_since: Option<Stamp>,
 }
 
-impl<C> Clone for ConsistentCloud<C> {
-    fn clone(&self) -> Self {
-        Self { cloud: Arc::clone(&self.cloud), shared: Arc::clone(&self.shared), strict_since: self.strict_since }
-    }
-}
-
-impl<C: Cloud> ConsistentCloud<C> {
+impl ConsistentCloud {
     /// Returns a handle for watching. While the API is on time, it soon believes that another machine has undone a write.
-    pub fn new(cloud: Arc<C>, timing: &Timing) -> Self {
+    pub fn new(cloud: Arc<dyn DynCloud>, timing: &Timing) -> Self {
         let shared = SharedWrites { writes: Mutex::new(Writes::new(timing)), delayed: Notify::new() };
         Self { cloud, shared: Arc::new(shared), strict_since: None }
     }
@@ -61,12 +55,12 @@ impl<C: Cloud> ConsistentCloud<C> {
     }
 
     /// Returns a handle with the same writes that sends its requests with another client.
-    pub fn with_client(&self, cloud: Arc<C>) -> Self {
+    pub fn with_client(&self, cloud: Arc<dyn DynCloud>) -> Self {
         Self { cloud, ..self.clone() }
     }
 
     /// The client, whose reads never wait.
-    pub fn client(&self) -> &Arc<C> {
+    pub fn client(&self) -> &Arc<dyn DynCloud> {
         &self.cloud
     }
 

@@ -15,12 +15,12 @@ pub use args::InitArgs;
 use file::NewFile;
 use questions::Choices;
 use serde_json::json;
-use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
 pub use undo::undo;
 
 use super::scale::confirm;
 use crate::cloud::digitalocean::{Client, ClientOptions};
-use crate::cloud::{Cloud, CloudError, ConsistentCloud, Window};
+use crate::cloud::{CloudError, ConsistentCloud, DynCloud, Window};
 use crate::cluster::{Droplet, DropletSeries, DropletStatus, Image, LoadBalancer, Observation, Timing};
 use crate::config::{self, ClusterConfig, Config, Environment, Flags, NewCluster, Token, example_file};
 use crate::doctor::{Diagnosis, MissingScopes, SCOPES, clone_differences};
@@ -34,7 +34,7 @@ use crate::program::options::{Global, OutputFormat};
 use crate::program::settle::settle;
 use crate::program::signals::Signals;
 use crate::setup::{
-    Builder, Ceiling, Cluster, Configured, Inventory, Proposal, ProposalError, SetupError, SetupStep, Wanted,
+    Ceiling, Cluster, ClusterBuilder, Configured, Inventory, Proposal, ProposalError, SetupError, SetupStep, Wanted,
 };
 
 /// A metrics agent that works has sent something within this time.
@@ -131,7 +131,7 @@ pub async fn run(
     let client = Client::new(ClientOptions::new(existing.api_url.clone(), token.secret))?;
     let cloud = ConsistentCloud::new(Arc::new(client.clone()), &Timing::default()).strict();
     let report = |progress: &str| console.progress(progress);
-    let builder = Builder::new(&cloud, &report);
+    let builder = ClusterBuilder::new(&cloud, &report);
     if !global.dry_run && !existing.read_only {
         power_on_droplets_left_off(&cloud, &builder).await?;
     }
@@ -207,10 +207,7 @@ fn write_template(path: &Path, console: Console) -> Result<Exit, Failure> {
 }
 
 /// Powers on the droplets that an interrupted run has shut down for a snapshot.
-async fn power_on_droplets_left_off(
-    cloud: &impl Cloud,
-    builder: &Builder<'_, ConsistentCloud<Client>>,
-) -> Result<(), Failure> {
+async fn power_on_droplets_left_off(cloud: &ConsistentCloud, builder: &ClusterBuilder<'_>) -> Result<(), Failure> {
     for droplet in Inventory::read(cloud).await?.left_off() {
         builder.power_on(droplet).await?;
     }
@@ -240,19 +237,18 @@ async fn check_scopes(client: &Client, steps: &[SetupStep<'_>]) -> Result<(), Fa
 
 /// Creates what is missing. Only while a droplet is off, signals do not end the program immediately.
 async fn build(
-    builder: &Builder<'_, ConsistentCloud<Client>>,
+    builder: &ClusterBuilder<'_>,
     proposal: &Proposal,
     power_off: bool,
     console: Console,
 ) -> Result<Built, Failure> {
-    let stop = Notify::new();
+    let stop = CancellationToken::new();
     let work = async {
         if !proposal.needs_load_balancer {
-            let snapshot = builder.build_for_jobs(proposal, power_off, stop.notified()).await?;
+            let snapshot = builder.build_for_jobs(proposal, power_off, &stop).await?;
             return Ok(Built { snapshot, load_balancer: None, is_healthy: true });
         }
-        let Cluster { snapshot, load_balancer, is_healthy } =
-            builder.build(proposal, power_off, stop.notified()).await?;
+        let Cluster { snapshot, load_balancer, is_healthy } = builder.build(proposal, power_off, &stop).await?;
         Ok::<_, SetupError>(Built { snapshot, load_balancer: Some(load_balancer), is_healthy })
     };
     if !power_off {

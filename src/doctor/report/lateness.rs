@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{Assumption, Detail, Word};
 use crate::cloud::digitalocean::{AcceptedWrite, Client};
-use crate::cloud::{ActionId, Cloud, Result};
+use crate::cloud::{ActionId, DynCloud, Result};
 use crate::cluster::{DropletId, LoadBalancer, REHEARSAL_TAG};
 use crate::doctor::rehearse::{Durations, Step};
 

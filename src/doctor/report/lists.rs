@@ -8,7 +8,7 @@ use super::fields::Listed;
 use super::survey::Survey;
 use super::{Assumption, Detail};
 use crate::cloud::digitalocean::wire;
-use crate::cloud::{ApiRequest, Cloud};
+use crate::cloud::{ApiRequest, DynCloud};
 use crate::cluster::{Droplet, InvoiceItem, Membership, elapsed, is_reserved_tag};
 
 /// No account has this tag, or a droplet with this ID.

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::fields::Listed;
 use super::survey::Survey;
 use super::{Assumption, Detail, Word, allowed};
-use crate::cloud::{Cloud, Window};
+use crate::cloud::{DynCloud, Window};
 use crate::cluster::{
     Droplet, DropletSeries, DropletStatus, LabelledSeries, LoadBalancer, LoadBalancerSeries, Responses, Timing, elapsed,
 };

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::TaggedClone;
 use super::check::{IfUnrunnable, run_check};
 use super::leave::{DetachedClones, FormerPlace, Removal};
-use crate::cloud::{Cloud, CloudError};
+use crate::cloud::{CloudError, DynCloud};
 use crate::cluster::{
     Droplet, DropletId, FailureClass, Health, LoadBalancer, LoadBalancerId, Member, Membership, Observation, elapsed,
     format_duration,
@@ -35,7 +35,7 @@ pub enum HealthResults {
 }
 
 pub async fn join(
-    work: &DropletWork<'_, impl Cloud>,
+    work: &DropletWork<'_>,
     droplet: &Droplet,
     observation: &Observation,
 ) -> Result<Option<String>, Stop> {
@@ -55,11 +55,7 @@ pub async fn join(
 
 /// Detaches a clone that is not listed, but may have joined: a request can succeed in spite of an error, and show late. If this fails
 /// too, waits until the next read is sure to tell.
-async fn ensure_detached(
-    work: &DropletWork<'_, impl Cloud>,
-    balancer: &LoadBalancerId,
-    id: DropletId,
-) -> Result<(), Stop> {
+async fn ensure_detached(work: &DropletWork<'_>, balancer: &LoadBalancerId, id: DropletId) -> Result<(), Stop> {
     work.check_lock().await?;
     let Err(error) = work.run.cloud.detach(balancer, &[id]).await else { return Ok(()) };
     work.note(format!("{error}; checking whether it has joined"));
@@ -67,7 +63,7 @@ async fn ensure_detached(
 }
 
 pub async fn resume(
-    work: &DropletWork<'_, impl Cloud>,
+    work: &DropletWork<'_>,
     droplet: &Droplet,
     observation: &Observation,
 ) -> Result<Option<String>, Stop> {
@@ -79,7 +75,7 @@ pub async fn resume(
 }
 
 /// Detaches a clone unless it is needed.
-pub async fn withdraw(removal: &mut Removal<'_, impl Cloud>) -> Result<FormerPlace, Stop> {
+pub async fn withdraw(removal: &mut Removal<'_>) -> Result<FormerPlace, Stop> {
     let Removal { work, clone, terms, .. } = *removal;
     work.enter(Phase::Detach);
     let observation = removal.read_if_spare().await?;
@@ -100,7 +96,7 @@ pub async fn withdraw(removal: &mut Removal<'_, impl Cloud>) -> Result<FormerPla
 }
 
 /// Lets the connections of a clone end. Starts again if something attaches it meanwhile.
-pub async fn drain(removal: &mut Removal<'_, impl Cloud>, place: &FormerPlace) -> Result<(), Stop> {
+pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(), Stop> {
     let Removal { work, clone, .. } = *removal;
     let balancer = place.balancer.as_ref();
     work.enter(Phase::Drain);
@@ -125,7 +121,7 @@ pub async fn drain(removal: &mut Removal<'_, impl Cloud>, place: &FormerPlace) -
 }
 
 /// Attaches a clone to the load balancer again. Fails if it had left before this operation: it may have been shut down.
-pub async fn take_back(removal: &Removal<'_, impl Cloud>, observation: Observation) -> Result<(), Stop> {
+pub async fn take_back(removal: &Removal<'_>, observation: Observation) -> Result<(), Stop> {
     let (work, id, has_detached) = (removal.work, removal.clone.id, removal.has_detached);
     let Some(balancer) = observation.load_balancer else {
         return Err(Stop::failed(FailureClass::Attach, "the load balancer is missing"));
@@ -143,11 +139,7 @@ pub async fn take_back(removal: &Removal<'_, impl Cloud>, observation: Observati
 }
 
 /// Attaches a clone that is listed, but may have left: a request can succeed in spite of an error, and show late.
-async fn ensure_attached(
-    work: &DropletWork<'_, impl Cloud>,
-    balancer: &LoadBalancerId,
-    id: DropletId,
-) -> Result<(), Stop> {
+async fn ensure_attached(work: &DropletWork<'_>, balancer: &LoadBalancerId, id: DropletId) -> Result<(), Stop> {
     let Err(error) = work.run.cloud.attach(balancer, &[id]).await else { return Ok(()) };
     work.note(format!("{error}; checking whether it has left"));
     work.wait(work.run.spec.timing.longest_lag()).await?;
@@ -155,11 +147,7 @@ async fn ensure_attached(
 }
 
 /// Adds a droplet to the load balancer, and waits until it is listed.
-pub async fn attach(
-    work: &DropletWork<'_, impl Cloud>,
-    balancer: &LoadBalancer,
-    droplet: &Droplet,
-) -> Result<(), Stop> {
+pub async fn attach(work: &DropletWork<'_>, balancer: &LoadBalancer, droplet: &Droplet) -> Result<(), Stop> {
     match &balancer.membership {
         // Most clones have had the tag since they were created, but an interrupted removal may have taken it away.
         Membership::ByTag(tag) if droplet.has_tag(tag) => wait_until_listed(work, balancer, droplet.id).await,
@@ -168,11 +156,7 @@ pub async fn attach(
 }
 
 /// Like [`attach`], whatever responses say: they can be older than its detaching by an interrupted operation.
-pub async fn attach_again(
-    work: &DropletWork<'_, impl Cloud>,
-    balancer: &LoadBalancer,
-    id: DropletId,
-) -> Result<(), Stop> {
+pub async fn attach_again(work: &DropletWork<'_>, balancer: &LoadBalancer, id: DropletId) -> Result<(), Stop> {
     let ids = [id];
     let attached = match &balancer.membership {
         Membership::ById => work.change(|| work.run.cloud.attach(&balancer.id, &ids)).await,
@@ -185,11 +169,7 @@ pub async fn attach_again(
     wait_until_listed(work, balancer, id).await
 }
 
-async fn wait_until_listed(
-    work: &DropletWork<'_, impl Cloud>,
-    balancer: &LoadBalancer,
-    id: DropletId,
-) -> Result<(), Stop> {
+async fn wait_until_listed(work: &DropletWork<'_>, balancer: &LoadBalancer, id: DropletId) -> Result<(), Stop> {
     let timeout = work.run.spec.timing.attach;
     let is_listed =
         |response: Result<LoadBalancer, CloudError>| Ok(Some(response?).filter(|lb| lb.has(id)).map(|_| ()));
@@ -202,7 +182,7 @@ async fn wait_until_listed(
 /// Waits until the clone is healthy. Fails only if it is known to be unhealthy at the deadline. Returns a remark if its
 /// health is unknown.
 pub async fn wait_for_health(
-    work: &DropletWork<'_, impl Cloud>,
+    work: &DropletWork<'_>,
     balancer: &LoadBalancer,
     droplet: &Droplet,
     observation: &Observation,
@@ -249,13 +229,13 @@ pub async fn wait_for_health(
 }
 
 /// How long the requests of a droplet may take after it has left the load balancer.
-pub fn drain_time(work: &DropletWork<'_, impl Cloud>, balancer: Option<&LoadBalancer>) -> Duration {
+pub fn drain_time(work: &DropletWork<'_>, balancer: Option<&LoadBalancer>) -> Duration {
     let of_balancer = balancer.and_then(|balancer| balancer.request_timeout);
     of_balancer.filter(|_| work.run.policy.drains_like_balancer).unwrap_or(work.run.spec.timing.drain)
 }
 
 /// Takes a droplet out of the load balancer, and waits until it is out.
-pub async fn detach(work: &DropletWork<'_, impl Cloud>, balancer: &LoadBalancer, id: DropletId) -> Result<(), Stop> {
+pub async fn detach(work: &DropletWork<'_>, balancer: &LoadBalancer, id: DropletId) -> Result<(), Stop> {
     let (timeout, ids) = (work.run.spec.timing.attach, [id]);
     match &balancer.membership {
         Membership::ById if !balancer.has(id) => return Ok(()),
@@ -276,7 +256,7 @@ pub async fn detach(work: &DropletWork<'_, impl Cloud>, balancer: &LoadBalancer,
 /// Returns the load balancer if the clone is behind it again. `scale.go` attaches the clones that it created, even if they
 /// have been detached since.
 pub async fn find_reattached(
-    work: &DropletWork<'_, impl Cloud>,
+    work: &DropletWork<'_>,
     balancer: Option<&LoadBalancer>,
     clone: &TaggedClone,
 ) -> Result<Option<LoadBalancer>, Stop> {

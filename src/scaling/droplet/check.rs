@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cluster::{Droplet, FailureClass, format_duration};
 use crate::hook::{CloneCall, HookError};
 use crate::scaling::result::Stop;
@@ -22,11 +22,7 @@ pub enum IfUnrunnable {
 
 /// Repeats the check until it succeeds: the application may still be starting. Fails after the time that droplets have for the
 /// load balancer's health check.
-pub async fn run_check(
-    work: &DropletWork<'_, impl Cloud>,
-    droplet: &Droplet,
-    if_unrunnable: IfUnrunnable,
-) -> Result<(), Stop> {
+pub async fn run_check(work: &DropletWork<'_>, droplet: &Droplet, if_unrunnable: IfUnrunnable) -> Result<(), Stop> {
     let spec = &work.run.spec;
     let Some(program) = spec.clone.check.first() else { return Ok(()) };
     work.note(format!("running {program}"));

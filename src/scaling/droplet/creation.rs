@@ -2,7 +2,7 @@
 //! the lock. Then the operation hands the clone over to a later one.
 
 use super::TaggedClone;
-use crate::cloud::{ActionStatus, Cloud, CloudError, CloudErrorKind, NewDroplet};
+use crate::cloud::{ActionStatus, CloudError, CloudErrorKind, DynCloud, NewDroplet};
 use crate::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, OperationTag, PROTECT_TAG, elapsed, format_duration,
 };
@@ -12,7 +12,7 @@ use crate::scaling::run::{DropletWork, Remains};
 /// Sends the create request once for each size until one is available. Without a response, looks the droplet up by its
 /// pending tag instead of retrying.
 pub async fn create(
-    work: &DropletWork<'_, impl Cloud>,
+    work: &DropletWork<'_>,
     new: &mut NewDroplet,
     other_sizes: &[String],
     pending_tag: &str,
@@ -55,7 +55,7 @@ pub async fn create(
 
 /// Waits until DigitalOcean has created the droplet, and then until it is active, unlocked and has an address. Returns `None` if
 /// the creation takes longer than `timing.boot`.
-pub async fn boot(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone) -> Result<Option<Droplet>, Stop> {
+pub async fn boot(work: &DropletWork<'_>, clone: &TaggedClone) -> Result<Option<Droplet>, Stop> {
     let (timeout, mut was_seen) = (work.run.spec.timing.boot, false);
     let age = elapsed(clone.since, work.run.cloud.clock().now());
     let request = || work.run.cloud.droplet(clone.id);
@@ -95,14 +95,14 @@ pub async fn boot(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone) -> Re
     Err(Stop::failed(FailureClass::Boot, format!("{} {text}", clone.name)))
 }
 
-async fn has_creation_failed(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> bool {
+async fn has_creation_failed(work: &DropletWork<'_>, id: DropletId) -> bool {
     let actions = work.run.cloud.actions(id).await.unwrap_or_default();
     actions.iter().any(|action| action.kind == "create" && action.status == ActionStatus::Errored)
 }
 
 /// Marks a clone that is still being created, so that no release removes it or adds another one instead. If this fails, its pending
 /// tag has the same effect for this release. The clone is protected last, so that its protection is always known to be ours.
-pub async fn hand_over(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone) {
+pub async fn hand_over(work: &DropletWork<'_>, clone: &TaggedClone) {
     let adding = OperationTag { at: clone.since, nonce: work.run.nonce.for_clone(work.index) }.adding();
     for tag in [&adding, PROTECT_TAG] {
         if work.tag(tag, clone.id).await.is_err() {
@@ -113,7 +113,7 @@ pub async fn hand_over(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone) 
 }
 
 /// Continues with a clone that was handed over. From now on, `dropscale:protect` is a person's wish again.
-pub async fn take_over(work: &DropletWork<'_, impl Cloud>, clone: TaggedClone) -> Result<TaggedClone, Stop> {
+pub async fn take_over(work: &DropletWork<'_>, clone: TaggedClone) -> Result<TaggedClone, Stop> {
     // Lists are updated late, so that another controller may have finished it already.
     clone.require_ours(work).await?;
     let operation = work.run.operation_tag(work.index);

@@ -4,7 +4,7 @@ use tokio::time::{Instant, sleep};
 
 use super::leave::Removal;
 use super::{Form, TaggedClone, balancer};
-use crate::cloud::{Cloud, CloudError, DropletAction};
+use crate::cloud::{CloudError, DropletAction, DynCloud};
 use crate::cluster::{Droplet, DropletStatus, FailureClass, LoadBalancer, format_duration};
 use crate::scaling::Phase;
 use crate::scaling::result::Stop;
@@ -13,7 +13,7 @@ use crate::scaling::run::DropletWork;
 /// Runs the last steps of a removal, whose reads must not be older than this call. A late one could lack a person's protection.
 /// So the clone gets a new tag, which they have to show.
 pub async fn with_fresh_reads(
-    work: &DropletWork<'_, impl Cloud>,
+    work: &DropletWork<'_>,
     clone: &TaggedClone,
     steps: impl Future<Output = Result<(), Stop>>,
 ) -> Result<(), Stop> {
@@ -32,7 +32,7 @@ pub async fn with_fresh_reads(
 }
 
 /// Shuts a droplet down and waits until it is off. If that fails, it is still deleted.
-pub async fn shut_down(removal: &Removal<'_, impl Cloud>) -> Result<(), Stop> {
+pub async fn shut_down(removal: &Removal<'_>) -> Result<(), Stop> {
     let Removal { work, clone, .. } = *removal;
     work.check_lock().await?;
     work.enter(Phase::Shutdown);
@@ -59,7 +59,7 @@ pub async fn shut_down(removal: &Removal<'_, impl Cloud>) -> Result<(), Stop> {
 }
 
 /// Returns true if an interrupted operation may have requested the shutdown. A second request would block the deletion again.
-pub async fn was_shut_down(removal: &Removal<'_, impl Cloud>) -> Result<bool, CloudError> {
+pub async fn was_shut_down(removal: &Removal<'_>) -> Result<bool, CloudError> {
     let Removal { work, clone, terms, .. } = *removal;
     if !terms.is_resumed {
         return Ok(false);
@@ -70,11 +70,7 @@ pub async fn was_shut_down(removal: &Removal<'_, impl Cloud>) -> Result<bool, Cl
 
 /// Deletes a clone that has left this load balancer, and waits until it is gone. Load balancer and droplet are read
 /// again right before each attempt.
-pub async fn delete(
-    work: &DropletWork<'_, impl Cloud>,
-    clone: &TaggedClone,
-    balancer: Option<&LoadBalancer>,
-) -> Result<(), Stop> {
+pub async fn delete(work: &DropletWork<'_>, clone: &TaggedClone, balancer: Option<&LoadBalancer>) -> Result<(), Stop> {
     work.enter(Phase::Delete);
     let timeout = work.run.spec.timing.delete;
     let deadline = Instant::now() + timeout;

@@ -4,7 +4,6 @@ use super::balancer::HealthResults;
 use super::check::{IfUnrunnable, run_check};
 use super::leave::{FormerPlace, Removal};
 use super::{TaggedClone, balancer, jobs, outside};
-use crate::cloud::Cloud;
 use crate::cluster::{ClusterSpec, Droplet, DropletId, Member, Observation};
 use crate::policy::Refusal;
 use crate::scaling::Phase;
@@ -28,7 +27,7 @@ impl Form {
     /// Lets a new clone join the cluster, and waits until it is healthy. Returns a remark if its health is unknown.
     pub async fn join(
         self,
-        work: &DropletWork<'_, impl Cloud>,
+        work: &DropletWork<'_>,
         droplet: &Droplet,
         observation: &Observation,
     ) -> Result<Option<String>, Stop> {
@@ -41,7 +40,7 @@ impl Form {
     /// Waits until a droplet that was powered on is in service. Returns a remark if that is not certain.
     pub async fn resume(
         self,
-        work: &DropletWork<'_, impl Cloud>,
+        work: &DropletWork<'_>,
         droplet: &Droplet,
         observation: &Observation,
     ) -> Result<Option<String>, Stop> {
@@ -52,24 +51,14 @@ impl Form {
     }
 
     /// Takes the work away from a droplet that stays. A worker keeps its jobs: nothing would start it again after `clone.drain`.
-    pub async fn step_out(
-        self,
-        work: &DropletWork<'_, impl Cloud>,
-        id: DropletId,
-        observation: &Observation,
-    ) -> Result<(), Stop> {
+    pub async fn step_out(self, work: &DropletWork<'_>, id: DropletId, observation: &Observation) -> Result<(), Stop> {
         let Self::Balancer = self else { return Ok(()) };
         let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
         outside::start_rolling(work, balancer, id).await
     }
 
     /// Undoes [`Self::step_out`], except for its tag.
-    pub async fn step_in(
-        self,
-        work: &DropletWork<'_, impl Cloud>,
-        id: DropletId,
-        observation: &Observation,
-    ) -> Result<(), Stop> {
+    pub async fn step_in(self, work: &DropletWork<'_>, id: DropletId, observation: &Observation) -> Result<(), Stop> {
         let Self::Balancer = self else { return Ok(()) };
         let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
         work.enter(Phase::Attach);
@@ -79,7 +68,7 @@ impl Form {
     /// Waits until a droplet passes a health check that starts after this call. Returns a remark if its health is unknown.
     pub async fn check_anew(
         self,
-        work: &DropletWork<'_, impl Cloud>,
+        work: &DropletWork<'_>,
         droplet: &Droplet,
         observation: &Observation,
     ) -> Result<Option<String>, Stop> {
@@ -102,7 +91,7 @@ impl Form {
     }
 
     /// Ends a removal early, with the clone finishing its work. Returns `None` if the removal can go on now.
-    pub async fn postpone(self, removal: &Removal<'_, impl Cloud>) -> Result<Option<Done>, Stop> {
+    pub async fn postpone(self, removal: &Removal<'_>) -> Result<Option<Done>, Stop> {
         match self {
             Self::Balancer => Ok(None),
             Self::Jobs => Box::pin(jobs::postpone(removal)).await,
@@ -110,7 +99,7 @@ impl Form {
     }
 
     /// Like [`Self::postpone`], for an addition that is undone. Returns true if the clone is finishing.
-    pub async fn postpone_undoing(self, work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<bool, Stop> {
+    pub async fn postpone_undoing(self, work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, Stop> {
         match self {
             Self::Balancer => Ok(false),
             Self::Jobs => jobs::postpone_undoing(work, droplet).await,
@@ -118,7 +107,7 @@ impl Form {
     }
 
     /// Makes sure that a clone gets no new work, unless it is needed.
-    pub async fn withdraw(self, removal: &mut Removal<'_, impl Cloud>) -> Result<FormerPlace, Stop> {
+    pub async fn withdraw(self, removal: &mut Removal<'_>) -> Result<FormerPlace, Stop> {
         match self {
             Self::Balancer => balancer::withdraw(removal).await,
             Self::Jobs => Ok(FormerPlace::of(removal, &*removal.read_if_spare().await?)),
@@ -126,7 +115,7 @@ impl Form {
     }
 
     /// Waits until the work that a clone has accepted is done. A worker has done that while it was finishing.
-    pub async fn drain(self, removal: &mut Removal<'_, impl Cloud>, place: &FormerPlace) -> Result<(), Stop> {
+    pub async fn drain(self, removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(), Stop> {
         match self {
             Self::Balancer => balancer::drain(removal, place).await,
             Self::Jobs => Ok(()),
@@ -136,7 +125,7 @@ impl Form {
     /// Fails if stopping a clone that has drained could interrupt work.
     pub async fn require_idle(
         self,
-        work: &DropletWork<'_, impl Cloud>,
+        work: &DropletWork<'_>,
         clone: &TaggedClone,
         droplet: &Droplet,
     ) -> Result<(), Stop> {
@@ -147,7 +136,7 @@ impl Form {
     }
 
     /// Gives a clone work again after its removal was cancelled.
-    pub async fn take_back(self, removal: &Removal<'_, impl Cloud>, observation: Observation) -> Result<(), Stop> {
+    pub async fn take_back(self, removal: &Removal<'_>, observation: Observation) -> Result<(), Stop> {
         match self {
             Self::Balancer => balancer::take_back(removal, observation).await,
             Self::Jobs => Ok(()),

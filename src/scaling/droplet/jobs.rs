@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::TaggedClone;
 use super::check::{IfUnrunnable, run_check};
 use super::leave::{FINISHING, Removal};
-use crate::cloud::{ActionStatus, Cloud, CloudError, DropletAction};
+use crate::cloud::{ActionStatus, CloudError, DropletAction, DynCloud};
 use crate::cluster::{
     ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation, OperationTag, elapsed,
 };
@@ -24,29 +24,25 @@ const BUSY: i32 = 75;
 /// The drain command may run this long, even if `clone.drain_timeout` is shorter.
 const SHORTEST_LIMIT: Duration = Duration::from_secs(60);
 
-pub async fn join(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<(), Stop> {
+pub async fn join(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), Stop> {
     work.enter(Phase::Health);
     // As the health check, one that cannot run is unknown. That must not stop scaling, and it blocks a release.
     run_check(work, droplet, IfUnrunnable::Pass).await
 }
 
 /// Returns true if deleting this droplet could interrupt a job.
-fn may_have_jobs(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> bool {
+fn may_have_jobs(work: &DropletWork<'_>, droplet: &Droplet) -> bool {
     let has_run = droplet.status != DropletStatus::New && !droplet.is_off();
     has_run && !droplet.is_reported_idle(work.run.cloud.clock().now())
 }
 
 /// Returns true if the drain command has to report this droplet idle first. Without one, only a person can have asked for its removal.
-fn must_drain(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> bool {
+fn must_drain(work: &DropletWork<'_>, droplet: &Droplet) -> bool {
     may_have_jobs(work, droplet) && (!work.run.spec.lacks_drain() || droplet.finishing().is_some())
 }
 
 /// Fails if stopping this droplet could interrupt a job. Without a drain command, only a requested removal may do that.
-pub async fn require_idle(
-    work: &DropletWork<'_, impl Cloud>,
-    clone: &TaggedClone,
-    droplet: &Droplet,
-) -> Result<(), Stop> {
+pub async fn require_idle(work: &DropletWork<'_>, clone: &TaggedClone, droplet: &Droplet) -> Result<(), Stop> {
     // It could take a job between this check and the request. One that is overdue is not waited for.
     let age = elapsed(clone.since.min(droplet.created_at), work.run.cloud.clock().now());
     let is_booting = droplet.status == DropletStatus::New && age < work.run.spec.timing.boot;
@@ -63,11 +59,7 @@ pub async fn require_idle(
 }
 
 /// Reads a finishing clone again after its actions, which can take long. Refuses if a person has kept it meanwhile.
-async fn has_booted_meanwhile(
-    work: &DropletWork<'_, impl Cloud>,
-    clone: &TaggedClone,
-    droplet: &Droplet,
-) -> Result<bool, Stop> {
+async fn has_booted_meanwhile(work: &DropletWork<'_>, clone: &TaggedClone, droplet: &Droplet) -> Result<bool, Stop> {
     if droplet.finishing().is_none() {
         return Ok(false);
     }
@@ -75,7 +67,7 @@ async fn has_booted_meanwhile(
 }
 
 /// Returns true if a droplet is booting, or may have booted since it was reported idle. Its workers then run again.
-async fn was_restarted(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<bool, Stop> {
+async fn was_restarted(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, Stop> {
     let Some(report) = droplet.draining().filter(|_| droplet.finishing().is_some()) else { return Ok(false) };
     let actions = work.read(|| work.run.cloud.actions(droplet.id)).await?.unwrap_or_default();
     let is_restart = |action: &DropletAction| match action.kind.as_str() {
@@ -88,7 +80,7 @@ async fn was_restarted(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) ->
 }
 
 /// Marks a clone as finishing instead of removing it. Returns `None` if the removal can go on now.
-pub async fn postpone(removal: &Removal<'_, impl Cloud>) -> Result<Option<Done>, Stop> {
+pub async fn postpone(removal: &Removal<'_>) -> Result<Option<Done>, Stop> {
     let Removal { work, clone, terms, .. } = *removal;
     let Some(droplet) = work.read_droplet(clone.id).await? else { return Ok(None) };
     let is_marked = droplet.finishing().is_some();
@@ -111,7 +103,7 @@ pub async fn postpone(removal: &Removal<'_, impl Cloud>) -> Result<Option<Done>,
 }
 
 /// Marks a new clone as finishing instead of deleting it. It takes jobs as soon as it has booted, even if it fails its check.
-pub async fn postpone_undoing(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<bool, Stop> {
+pub async fn postpone_undoing(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, Stop> {
     if !may_have_jobs(work, droplet) {
         return Ok(false);
     }
@@ -123,7 +115,7 @@ pub async fn postpone_undoing(work: &DropletWork<'_, impl Cloud>, droplet: &Drop
 
 /// Gives a clone the finishing tag, in place of those of other operations. Waits until lists show that, because the next removal
 /// must not count on this clone.
-async fn mark_finishing(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<(), Stop> {
+async fn mark_finishing(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), Stop> {
     work.enter(Phase::Mark);
     if droplet.finishing().is_none() {
         // It is left from a removal that a person has ended.
@@ -157,7 +149,11 @@ pub enum DrainAnswer {
 
 /// Runs the drain command for a finishing clone once, and stores its answer as a tag. This needs no lock: the removal checks everything
 /// again.
-pub async fn ask_if_idle(cloud: &impl Cloud, spec: &ClusterSpec, droplet: &Droplet) -> Result<DrainAnswer, CloudError> {
+pub async fn ask_if_idle(
+    cloud: &dyn DynCloud,
+    spec: &ClusterSpec,
+    droplet: &Droplet,
+) -> Result<DrainAnswer, CloudError> {
     let hooks = cloud.hooks();
     let call = CloneCall::drain(&*hooks, spec, droplet, spec.clone.drain_timeout.max(SHORTEST_LIMIT));
     // Powering it off is how a person gives its jobs up.
@@ -180,7 +176,7 @@ pub async fn ask_if_idle(cloud: &impl Cloud, spec: &ClusterSpec, droplet: &Dropl
     }
 }
 
-async fn report_idle(cloud: &impl Cloud, spec: &ClusterSpec, asked: &Droplet) -> Result<DrainAnswer, CloudError> {
+async fn report_idle(cloud: &dyn DynCloud, spec: &ClusterSpec, asked: &Droplet) -> Result<DrainAnswer, CloudError> {
     // A restart during the next request must count as later than the report.
     let answered_at = cloud.clock().now();
     // The command may have run for hours.

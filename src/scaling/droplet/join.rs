@@ -5,7 +5,7 @@ use tokio::time::{sleep, timeout};
 
 use super::leave::{FINISHING, KEPT, REMOVED};
 use super::{Form, TaggedClone, balancer, creation, deletion, last_words, prepare};
-use crate::cloud::{Cloud, NewDroplet};
+use crate::cloud::{DynCloud, NewDroplet};
 use crate::cluster::{DropletId, FailureClass, Observation, OperationTag, Role, UNPREPARED_TAG};
 use crate::policy::Refusal;
 use crate::scaling::Phase;
@@ -29,7 +29,7 @@ pub enum Readiness {
 
 /// Creates a clone and brings it into service.
 pub async fn add(
-    work: &DropletWork<'_, impl Cloud>,
+    work: &DropletWork<'_>,
     mut new: NewDroplet,
     other_sizes: &[String],
     operation: &OperationTag,
@@ -49,11 +49,7 @@ pub async fn add(
 }
 
 /// Brings a new clone into service, or removes it.
-pub async fn bring_into_service(
-    work: &DropletWork<'_, impl Cloud>,
-    clone: &TaggedClone,
-    readiness: Readiness,
-) -> DropletResult {
+pub async fn bring_into_service(work: &DropletWork<'_>, clone: &TaggedClone, readiness: Readiness) -> DropletResult {
     match boot_and_join(work, clone, readiness).await {
         Ok(done) => Ok(done),
         Err(Stop::Failed { class: FailureClass::Health, text }) if is_mass_failure(work).await => {
@@ -75,12 +71,12 @@ pub async fn bring_into_service(
     }
 }
 
-async fn is_mass_failure(work: &DropletWork<'_, impl Cloud>) -> bool {
+async fn is_mass_failure(work: &DropletWork<'_>) -> bool {
     let observation = work.run.reader.lock().await.observer.read_with_health().await;
     observation.is_ok_and(|observation| observation.mass_failure().is_some())
 }
 
-async fn boot_and_join(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone, readiness: Readiness) -> DropletResult {
+async fn boot_and_join(work: &DropletWork<'_>, clone: &TaggedClone, readiness: Readiness) -> DropletResult {
     work.enter(Phase::Boot);
     let droplet = creation::boot(work, clone).await;
     // Unless the API failed, we have seen the droplet or know that it is gone.
@@ -114,11 +110,7 @@ async fn boot_and_join(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone, 
 
 /// Refuses if there are too many clones: two controllers may have created one at the same time. Of the clones that are
 /// being added, the newest ones are removed. Guests do not count.
-fn check_maximum(
-    work: &DropletWork<'_, impl Cloud>,
-    observation: &Observation,
-    clone: &TaggedClone,
-) -> Result<(), Stop> {
+fn check_maximum(work: &DropletWork<'_>, observation: &Observation, clone: &TaggedClone) -> Result<(), Stop> {
     let has_precedence = |id: DropletId, is_pending: bool| id != clone.id && !(is_pending && id > clone.id);
     let members = observation.members.iter().filter(|member| member.role != Role::Guest);
     let others = members.filter(|member| has_precedence(member.droplet.id, member.is_pending())).count();
@@ -130,7 +122,7 @@ fn check_maximum(
 }
 
 /// Removes the pending tag once DigitalOcean lists the new clone. Until then only this tag leads to it.
-async fn finish_addition(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone) {
+async fn finish_addition(work: &DropletWork<'_>, clone: &TaggedClone) {
     work.enter(Phase::Cleanup);
     let was_listed =
         work.run.reader.lock().await.last.as_ref().is_some_and(|(_, seen)| seen.member(clone.id).is_some());
@@ -149,7 +141,7 @@ async fn finish_addition(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone
 }
 
 /// Removes a clone that is not in service, or fails and says what remains.
-pub async fn undo_addition(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone) -> DropletResult {
+pub async fn undo_addition(work: &DropletWork<'_>, clone: &TaggedClone) -> DropletResult {
     let done = match remove_addition(work, clone).await {
         Ok(achievement) => Done::new(&clone.name, achievement),
         Err(Stop::Refused(refusal)) => {
@@ -167,7 +159,7 @@ pub async fn undo_addition(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClo
 }
 
 /// Keeps the pending tag of a droplet that cannot be found: it may reappear. Unused tags are deleted later.
-async fn remove_addition(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone) -> Result<Achievement, Stop> {
+async fn remove_addition(work: &DropletWork<'_>, clone: &TaggedClone) -> Result<Achievement, Stop> {
     let Some(droplet) = clone.check_removable(work).await? else { return Ok(REMOVED) };
     if Form::of(&work.run.spec).postpone_undoing(work, &droplet).await? {
         return Ok(FINISHING);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cluster::{ClusterSpec, Droplet, Health, Member, Observation, ReleaseState};
 use crate::scaling::run::DropletWork;
 
@@ -19,7 +19,7 @@ pub fn has_failed(member: &Member, observation: &Observation, spec: &ClusterSpec
         || release.is_some_and(|it| it.other.is_of(&member.droplet, spec) == Some(true))
 }
 
-pub async fn keep(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) {
+pub async fn keep(work: &DropletWork<'_>, droplet: &Droplet) {
     let (hooks, spec) = (work.run.cloud.hooks(), &work.run.spec);
     if hooks.of_cluster(&spec.name).records {
         work.note("reading its last log lines");

@@ -5,7 +5,7 @@
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 
 use super::{Form, TaggedClone, deletion, last_words, minimum};
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cluster::{Droplet, DropletStatus, FailureClass, LoadBalancer, Member, Observation};
 use crate::scaling::Phase;
 use crate::scaling::result::{Achievement, Done, DropletResult, HOW_TO_FINISH, Stop};
@@ -63,7 +63,7 @@ pub struct FormerPlace {
 }
 
 impl FormerPlace {
-    pub fn of(Removal { work, clone, .. }: &Removal<'_, impl Cloud>, observation: &Observation) -> Self {
+    pub fn of(Removal { work, clone, .. }: &Removal<'_>, observation: &Observation) -> Self {
         let balancer = observation.load_balancer.clone();
         let had_left = balancer.as_ref().is_some_and(|balancer| !balancer.has(clone.id));
         let may_serve = |member| minimum::may_serve(member, observation, &work.run.spec);
@@ -75,8 +75,8 @@ impl FormerPlace {
 }
 
 /// The removal of one clone.
-pub struct Removal<'a, C> {
-    pub work: &'a DropletWork<'a, C>,
+pub struct Removal<'a> {
+    pub work: &'a DropletWork<'a>,
     pub clone: &'a TaggedClone,
     pub terms: RemovalTerms,
     form: Form,
@@ -84,8 +84,8 @@ pub struct Removal<'a, C> {
     pub has_detached: bool,
 }
 
-impl<'a, C: Cloud> Removal<'a, C> {
-    pub fn new(work: &'a DropletWork<'a, C>, clone: &'a TaggedClone, terms: RemovalTerms) -> Self {
+impl<'a> Removal<'a> {
+    pub fn new(work: &'a DropletWork<'a>, clone: &'a TaggedClone, terms: RemovalTerms) -> Self {
         Self { work, clone, terms, form: Form::of(&work.run.spec), has_detached: false }
     }
 

@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use super::deletion;
 use super::leave::Removal;
-use crate::cloud::Cloud;
 use crate::cluster::{ClusterSpec, Droplet, DropletStatus, Health, Member, Membership, Observation, elapsed};
 use crate::policy::Refusal;
 use crate::scaling::result::Stop;
 use crate::scaling::run::lock;
 
-impl<C: Cloud> Removal<'_, C> {
+impl Removal<'_> {
     /// Reads the cluster, and refuses if the clone is needed: others may have failed since the plan was made.
     pub async fn read_if_spare(&self) -> Result<Arc<Observation>, Stop> {
         let observation = self.work.read_cluster().await?;

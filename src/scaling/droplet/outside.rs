@@ -2,7 +2,6 @@
 //! requests, so a clone that stays outside is protected.
 
 use super::balancer::{self, HealthResults};
-use crate::cloud::Cloud;
 use crate::cluster::{
     ClusterSpec, DETACHED_TAG, Droplet, DropletId, Health, LoadBalancer, Member, Observation, PROTECT_TAG, RETIRED_TAG,
     ROLLING_TAG, Role,
@@ -36,7 +35,7 @@ pub fn needs_protection(member: &Member, spec: &ClusterSpec) -> bool {
 }
 
 /// Takes a droplet out until a person puts it back.
-pub async fn take_out(work: &DropletWork<'_, impl Cloud>, member: &Member) -> DropletResult {
+pub async fn take_out(work: &DropletWork<'_>, member: &Member) -> DropletResult {
     let droplet = &member.droplet;
     work.enter(Phase::Mark);
     protect_outside(work, member).await?;
@@ -56,7 +55,7 @@ pub async fn take_out(work: &DropletWork<'_, impl Cloud>, member: &Member) -> Dr
 }
 
 /// Keeps scaling from removing a clone while it is outside the load balancer.
-pub async fn protect_outside(work: &DropletWork<'_, impl Cloud>, member: &Member) -> Result<(), Stop> {
+pub async fn protect_outside(work: &DropletWork<'_>, member: &Member) -> Result<(), Stop> {
     if needs_protection(member, &work.run.spec) {
         // In this order, the protection is always known to be ours.
         work.tag(DETACHED_TAG, member.droplet.id).await?;
@@ -66,7 +65,7 @@ pub async fn protect_outside(work: &DropletWork<'_, impl Cloud>, member: &Member
 }
 
 /// Ends the protection of a clone that was taken out.
-async fn unprotect(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> Result<(), Stop> {
+async fn unprotect(work: &DropletWork<'_>, id: DropletId) -> Result<(), Stop> {
     for tag in [PROTECT_TAG, DETACHED_TAG] {
         work.untag(tag, id).await?;
     }
@@ -75,7 +74,7 @@ async fn unprotect(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> Result<
 
 /// Puts a droplet behind the load balancer, removes the tags that kept it outside, and waits until it is healthy.
 pub async fn put_back(
-    work: &DropletWork<'_, impl Cloud>,
+    work: &DropletWork<'_>,
     observation: &Observation,
     member: &Member,
     results: HealthResults,
@@ -102,11 +101,7 @@ pub async fn put_back(
 }
 
 /// Takes a droplet out for a task, and lets its connections end. Any later operation puts it back.
-pub async fn start_rolling(
-    work: &DropletWork<'_, impl Cloud>,
-    balancer: &LoadBalancer,
-    id: DropletId,
-) -> Result<(), Stop> {
+pub async fn start_rolling(work: &DropletWork<'_>, balancer: &LoadBalancer, id: DropletId) -> Result<(), Stop> {
     work.enter(Phase::Detach);
     work.tag(ROLLING_TAG, id).await?;
     balancer::detach(work, balancer, id).await?;
@@ -115,7 +110,7 @@ pub async fn start_rolling(
 }
 
 /// Puts a droplet back, unless a person has decided otherwise meanwhile.
-pub async fn end_rolling(work: &DropletWork<'_, impl Cloud>, member: &Member, results: HealthResults) -> DropletResult {
+pub async fn end_rolling(work: &DropletWork<'_>, member: &Member, results: HealthResults) -> DropletResult {
     let (id, observation) = (member.droplet.id, work.read_cluster().await?);
     // Lists may still show the tags that it had before it left.
     let droplet = work.read_droplet(id).await?;

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cluster::{Droplet, DropletId, FailureClass, Observation, OperationTag, Role, format_duration};
 use crate::policy::{NotRemovable, Refusal};
 use crate::scaling::plan::PlannedDroplet;
@@ -24,7 +24,7 @@ pub struct TaggedClone {
 
 impl TaggedClone {
     /// A clone that is removed from now on.
-    pub fn leaving(work: &DropletWork<'_, impl Cloud>, clone: &PlannedDroplet, observation: &Observation) -> Self {
+    pub fn leaving(work: &DropletWork<'_>, clone: &PlannedDroplet, observation: &Observation) -> Self {
         let spec = &work.run.spec;
         let lacks_tag = observation.droplet(clone.droplet).is_some_and(|droplet| !droplet.has_tag(&spec.tag));
         let operation = work.run.operation_tag(work.index);
@@ -39,7 +39,7 @@ impl TaggedClone {
 
     /// Reads a clone that is being added. Refuses if a person has disowned it, or if the operation has ended already: lists are
     /// updated late.
-    pub async fn require_ours(&self, work: &DropletWork<'_, impl Cloud>) -> Result<Option<Droplet>, Stop> {
+    pub async fn require_ours(&self, work: &DropletWork<'_>) -> Result<Option<Droplet>, Stop> {
         let Some(droplet) = work.read_droplet(self.id).await? else { return Ok(None) };
         let why = match droplet.role(&work.run.spec, work.run.base()) {
             Role::Clone if droplet.has_tag(&self.tag) => return Ok(Some(droplet)),
@@ -51,7 +51,7 @@ impl TaggedClone {
 
     /// Reads a clone that is about to be removed, and refuses unless it is still ours to remove: it has the tags of the
     /// operation and of the cluster, and is neither protected nor the base droplet of another machine. Returns `None` if it is gone.
-    pub async fn check_removable(&self, work: &DropletWork<'_, impl Cloud>) -> Result<Option<Droplet>, Stop> {
+    pub async fn check_removable(&self, work: &DropletWork<'_>) -> Result<Option<Droplet>, Stop> {
         let Some(droplet) = work.read_droplet(self.id).await? else { return Ok(None) };
         self.require_removable(work.run, &droplet)?;
         self.require_shown(work)?;
@@ -62,7 +62,7 @@ impl TaggedClone {
     }
 
     /// Fails if no response has shown a tag of this removal. Then they are too old to tell what a person wants.
-    fn require_shown(&self, work: &DropletWork<'_, impl Cloud>) -> Result<(), Stop> {
+    fn require_shown(&self, work: &DropletWork<'_>) -> Result<(), Stop> {
         let is_of_removal = |tag: &String| *tag == self.tag || OperationTag::parse_last_check(tag).is_some();
         let Some(tag) = work.run.cloud.missing_tags(self.id).into_iter().find(is_of_removal) else { return Ok(()) };
         let time = format_duration(work.run.spec.timing.longest_lag());
@@ -71,7 +71,7 @@ impl TaggedClone {
     }
 
     /// Like [`Self::check_removable`], for a clone that has no tag of the operation yet.
-    pub fn require_removable(&self, run: &Run<impl Cloud>, droplet: &Droplet) -> Result<(), Refusal> {
+    pub fn require_removable(&self, run: &Run, droplet: &Droplet) -> Result<(), Refusal> {
         let why = if droplet.role(&run.spec, run.base()) != Role::Clone {
             NotRemovable::Disowned
         } else if droplet.tags.iter().any(|tag| run.spec.is_base_tag(tag)) {
@@ -87,7 +87,7 @@ impl TaggedClone {
     }
 
     /// Removes the pending tag. If one request created two droplets, the tag is the only trace of the other one and stays.
-    pub async fn delete_pending_tag(&self, work: &DropletWork<'_, impl Cloud>) {
+    pub async fn delete_pending_tag(&self, work: &DropletWork<'_>) {
         let tagged = work.run.cloud.droplets(&self.tag).await;
         if tagged.is_ok_and(|droplets| droplets.iter().all(|d| d.id == self.id)) {
             work.run.attempt(work.run.cloud.delete_tag(&self.tag)).await;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cloud::{ActionId, ActionStatus, Cloud, CloudError, DropletAction, RebootMethod};
+use crate::cloud::{ActionId, ActionStatus, CloudError, DropletAction, DynCloud, RebootMethod};
 use crate::cluster::{Droplet, DropletId, DropletStatus, FailureClass, elapsed, format_duration};
 use crate::scaling::Phase;
 use crate::scaling::result::Stop;
@@ -16,7 +16,7 @@ const STOPS: [&str; 2] = ["shutdown", "power_off"];
 const STARTS: [&str; 3] = ["power_on", "reboot", "power_cycle"];
 
 /// Powers a droplet on, and returns it as soon as it is active.
-pub async fn power_on(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<Droplet, Stop> {
+pub async fn power_on(work: &DropletWork<'_>, droplet: &Droplet) -> Result<Droplet, Stop> {
     let (Droplet { id, name, .. }, timing) = (droplet, &work.run.spec.timing);
     work.enter(Phase::Boot);
     // A second request does no harm.
@@ -30,7 +30,7 @@ pub async fn power_on(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> 
 }
 
 /// Powers a droplet on if it is off. Returns `None` if it is gone, or if a person has powered it off.
-pub async fn ensure_on(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> Result<Option<Droplet>, Stop> {
+pub async fn ensure_on(work: &DropletWork<'_>, id: DropletId) -> Result<Option<Droplet>, Stop> {
     match work.read_droplet(id).await? {
         Some(droplet) if droplet.is_off() => {
             let actions = work.read(|| work.run.cloud.actions(id)).await?.unwrap_or_default();
@@ -47,7 +47,7 @@ pub async fn ensure_on(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> Res
 }
 
 /// Reboots a droplet, and waits for the end of the action: its status may never change.
-pub async fn reboot(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, method: RebootMethod) -> Result<(), Stop> {
+pub async fn reboot(work: &DropletWork<'_>, droplet: &Droplet, method: RebootMethod) -> Result<(), Stop> {
     let (Droplet { id, name, .. }, limit) = (droplet, work.run.spec.timing.boot);
     work.enter(Phase::Boot);
     let action = request_reboot(work, droplet, method).await?;
@@ -68,11 +68,7 @@ pub async fn reboot(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, metho
 }
 
 /// Repeats the request only if it has certainly had no effect. After a lost response, it searches for the action instead.
-async fn request_reboot(
-    work: &DropletWork<'_, impl Cloud>,
-    droplet: &Droplet,
-    method: RebootMethod,
-) -> Result<ActionId, Stop> {
+async fn request_reboot(work: &DropletWork<'_>, droplet: &Droplet, method: RebootMethod) -> Result<ActionId, Stop> {
     let (cloud, limit, id) = (&work.run.cloud, work.run.spec.timing.attach, droplet.id);
     let since = cloud.clock().now();
     let is_final = |response: Result<ActionId, CloudError>| match response {
@@ -95,7 +91,7 @@ async fn request_reboot(
 }
 
 /// Waits up to `timing.boot` for a reboot that another operation has started.
-pub async fn wait_for_reboot(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> Result<(), Stop> {
+pub async fn wait_for_reboot(work: &DropletWork<'_>, id: DropletId) -> Result<(), Stop> {
     let kinds = [RebootMethod::Graceful, RebootMethod::PowerCycle].map(RebootMethod::action);
     let is_running = |it: &DropletAction| it.status == ActionStatus::InProgress && kinds.contains(&it.kind.as_str());
     let has_ended = |response: Result<Vec<DropletAction>, CloudError>| match response {

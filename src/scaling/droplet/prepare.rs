@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cluster::{Droplet, FailureClass, UNPREPARED_TAG, format_duration, parse_preparation, preparation_tag};
 use crate::hook::{CloneCall, HookEnd, HookError, Preparation};
 use crate::scaling::result::Stop;
@@ -13,7 +13,7 @@ use crate::scaling::run::{DropletWork, Run, lock};
 /// The pause after a failed login. `sshd` starts some time after the droplet has become active.
 const LOGIN_PAUSE: Duration = Duration::from_secs(2);
 
-pub async fn prepare(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> Result<(), Stop> {
+pub async fn prepare(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), Stop> {
     let failed = |why: &str| Stop::failed(FailureClass::Boot, format!("{} could not be prepared: {why}", droplet.name));
     let preparation = work.run.preparation().ok_or_else(|| failed("`clone.prepare` is not set on this machine"))?;
     let started_at = Instant::now();
@@ -32,11 +32,7 @@ pub async fn prepare(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet) -> R
     work.untag(UNPREPARED_TAG, droplet.id).await
 }
 
-async fn run_until_started(
-    work: &DropletWork<'_, impl Cloud>,
-    droplet: &Droplet,
-    preparation: &Preparation,
-) -> HookEnd {
+async fn run_until_started(work: &DropletWork<'_>, droplet: &Droplet, preparation: &Preparation) -> HookEnd {
     let (deadline, name) = (Instant::now() + preparation.timeout, preparation.command.name());
     work.note(format!("preparing it with {name}"));
     loop {
@@ -66,7 +62,7 @@ fn explain(end: &HookEnd, preparation: &Preparation) -> Option<String> {
     Some(format!("{} failed ({why})", preparation.command.name()))
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Returns `clone.prepare`, if this machine has the setting.
     pub fn preparation(&self) -> Option<Preparation> {
         self.cloud.hooks().of_cluster(&self.spec.name).prepare

@@ -4,7 +4,6 @@
 //! worker must not have it: that version could never remove it, and would stop scaling.
 
 use super::{Form, power};
-use crate::cloud::Cloud;
 use crate::cluster::{
     DETACHED_TAG, Droplet, DropletId, FailureClass, Member, Observation, REBOOTING_TAG, RETIRED_TAG, ROLLING_TAG,
 };
@@ -30,18 +29,14 @@ pub enum Comeback {
     Unchanged,
 }
 
-pub async fn take_out(
-    work: &DropletWork<'_, impl Cloud>,
-    id: DropletId,
-    observation: &Observation,
-) -> Result<(), Stop> {
+pub async fn take_out(work: &DropletWork<'_>, id: DropletId, observation: &Observation) -> Result<(), Stop> {
     work.set_remains(Some(Remains::Visible));
     work.tag(REBOOTING_TAG, id).await?;
     Form::of(&work.run.spec).step_out(work, id, observation).await
 }
 
 /// Brings a droplet back, and removes its tags. They stay if another attempt could help.
-pub async fn bring_back(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, comeback: Comeback) -> DropletResult {
+pub async fn bring_back(work: &DropletWork<'_>, droplet: &Droplet, comeback: Comeback) -> DropletResult {
     let result = match rejoin(work, droplet, comeback).await {
         // A late response may have hidden that it is off.
         Err(stop @ Stop::Failed { class: FailureClass::Health, .. }) if is_off(work, droplet.id).await == Ok(false) => {
@@ -60,7 +55,7 @@ pub async fn bring_back(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, c
 }
 
 /// Brings a droplet back after its operation was interrupted. The reboot is never repeated.
-pub async fn recover(work: &DropletWork<'_, impl Cloud>, member: &Member) -> DropletResult {
+pub async fn recover(work: &DropletWork<'_>, member: &Member) -> DropletResult {
     let droplet = &member.droplet;
     // An earlier version has ignored the tag, or has put the droplet back before a person took it out.
     let has_left_again = member.stage().is_detached() && !droplet.has_tag(ROLLING_TAG);
@@ -72,7 +67,7 @@ pub async fn recover(work: &DropletWork<'_, impl Cloud>, member: &Member) -> Dro
     bring_back(work, droplet, Comeback::Recovered).await
 }
 
-async fn rejoin(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, comeback: Comeback) -> DropletResult {
+async fn rejoin(work: &DropletWork<'_>, droplet: &Droplet, comeback: Comeback) -> DropletResult {
     let (form, name) = (Form::of(&work.run.spec), &droplet.name);
     let Some(droplet) = power::ensure_on(work, droplet.id).await? else { return Ok(Done::new(name, LEFT_ALONE)) };
     let observation = work.read_cluster().await?;
@@ -85,11 +80,11 @@ async fn rejoin(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, comeback:
     Ok(Done::new(name, what).and(form.check_anew(work, &droplet, &observation).await?))
 }
 
-async fn is_off(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> Result<bool, Stop> {
+async fn is_off(work: &DropletWork<'_>, id: DropletId) -> Result<bool, Stop> {
     Ok(work.read_droplet(id).await?.is_some_and(|droplet| droplet.is_off()))
 }
 
-async fn remove_tags(work: &DropletWork<'_, impl Cloud>, id: DropletId) -> Result<(), Stop> {
+async fn remove_tags(work: &DropletWork<'_>, id: DropletId) -> Result<(), Stop> {
     work.enter(Phase::Cleanup);
     for tag in tags(Form::of(&work.run.spec)).iter().rev() {
         work.untag(tag, id).await?;

@@ -1,7 +1,7 @@
 //! Puts a droplet back behind the load balancer, and waits until it is healthy. If it is not, it stays there: the load balancer sends it
 //! no requests until it passes its health check.
 
-use crate::cloud::{ApiRequest, Cloud};
+use crate::cloud::ApiRequest;
 use crate::cluster::{
     ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member, Membership, PROTECT_TAG,
     Problem, RETIRED_TAG, UNPREPARED_TAG, plural, short_list,
@@ -96,7 +96,7 @@ fn requests(droplet: &Droplet, balancer: &LoadBalancer, spec: &ClusterSpec) -> V
     requests
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Puts the planned droplets back.
     pub async fn attach(&self) -> Result<Vec<DropletResult>, Stop> {
         let (observation, planned) = self.lock_cluster().await?;

@@ -1,6 +1,6 @@
 //! Starts a release, or takes it back: writes the release to the base droplet. `replace` does the rest, step by step.
 
-use crate::cloud::{ApiRequest, Cloud};
+use crate::cloud::ApiRequest;
 use crate::cluster::{
     Member, Release, ReleaseKind, ReleaseRecord, Role, Verdict, deploying_tag, format_duration, plural, renewing_tag,
     short_list,
@@ -190,7 +190,7 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
     warnings
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Writes the release.
     pub async fn deploy(&self, deployment: &Deployment) -> Result<Vec<DropletResult>, Stop> {
         self.work_on_one(async |work, observation, base| {

@@ -1,6 +1,6 @@
 //! Takes a droplet out of the load balancer, for example to debug it. It keeps running.
 
-use crate::cloud::{ApiRequest, Cloud};
+use crate::cloud::ApiRequest;
 use crate::cluster::{DETACHED_TAG, DropletId, LoadBalancer, Membership, PROTECT_TAG, Role};
 use crate::policy::{NotChanged, Refusal, ScalingAction};
 use crate::scaling::droplet::outside::{self, check_minimum, needs_protection};
@@ -62,7 +62,7 @@ pub fn command(balancer: &LoadBalancer, id: DropletId) -> String {
     }
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Takes the planned droplet out of the load balancer.
     pub async fn detach(&self) -> Result<Vec<DropletResult>, Stop> {
         self.work_on_one(async |work, _, member| outside::take_out(work, member).await).await

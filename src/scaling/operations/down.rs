@@ -10,7 +10,7 @@ use serde::Serialize;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::Instant;
 
-use crate::cloud::{ApiRequest, Cloud};
+use crate::cloud::{ApiRequest, DynCloud};
 use crate::cluster::{Cost, DropletId, FailureClass, Health, Intake, Member, REBOOTING_TAG, Role};
 use crate::policy::{NotRemovable, Refusal, ScalingAction};
 use crate::scaling::droplet::leave::{Removal, RemovalTerms};
@@ -207,7 +207,7 @@ pub fn marked_removal_requests(id: impl Display + Serialize + Copy, intake: Inta
     requests
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Removes the planned clones.
     pub async fn down(&self) -> Result<Vec<DropletResult>, Stop> {
         let (observation, planned) = self.lock_cluster().await?;
@@ -217,7 +217,7 @@ impl<C: Cloud> Run<C> {
         let work = self.work_on(planned.existing().iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
         // Tagged only when it is the clone's turn, because the time says since when it has been draining.
         let observation = &observation;
-        let leave = |clone| move |work: &DropletWork<'_, C>| TaggedClone::leaving(work, clone, observation);
+        let leave = |clone| move |work: &DropletWork<'_>| TaggedClone::leaving(work, clone, observation);
         let clones = work.into_iter().zip(planned.existing()).map(|(work, clone)| (work, leave(clone)));
         let (terms, valid_for) = if self.terms.is_confirmed {
             (RemovalTerms::CONFIRMED, Duration::MAX)
@@ -232,15 +232,12 @@ impl<C: Cloud> Run<C> {
 
     /// Removes clones. They leave the load balancer one after another, until one fails for a reason that applies to the others as well.
     /// Their connections end at the same time. No removal starts after `valid_for`.
-    pub async fn remove_all<'a, L: FnOnce(&DropletWork<'a, C>) -> TaggedClone>(
+    pub async fn remove_all<'a, L: FnOnce(&DropletWork<'a>) -> TaggedClone>(
         &self,
-        clones: impl Iterator<Item = (DropletWork<'a, C>, L)>,
+        clones: impl Iterator<Item = (DropletWork<'a>, L)>,
         terms: RemovalTerms,
         valid_for: Duration,
-    ) -> Vec<DropletResult>
-    where
-        C: 'a,
-    {
+    ) -> Vec<DropletResult> {
         let (started_at, turns, is_stopped) = (Instant::now(), &AsyncMutex::new(()), &AtomicBool::new(false));
         let removals = clones.map(|(work, leave)| async move {
             let turn = turns.lock().await;

@@ -1,7 +1,7 @@
 //! Sets limits for a while, or ends them. They apply on every machine. This needs no lock, so that it also works while the cluster is being
 //! scaled: each operation reads the limits again.
 
-use crate::cloud::{ApiRequest, Cloud};
+use crate::cloud::{ApiRequest, DynCloud};
 use crate::cluster::{MAX_MEMBERS_BY_ID, Membership, Observation, TemporaryLimits, plural};
 use crate::policy::{Limits, Refusal, ScalingAction};
 use crate::scaling::plan::{PlanContext, UPGRADE_OTHERS};
@@ -86,7 +86,7 @@ fn lower_limits(count: usize, observation: &Observation) -> impl Iterator<Item =
     warnings.into_iter().flatten()
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Writes the limits to the base droplet, and deletes the earlier ones.
     pub async fn limit(&self, limits: Option<TemporaryLimits>) -> Result<Vec<DropletResult>, Stop> {
         let work = self.start();

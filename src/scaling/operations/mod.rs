@@ -25,7 +25,6 @@ use super::plan::PlanContext;
 use super::result::{DropletResult, Stop};
 use super::run::{BackoffScope, Pace, Reads, Run, Terms};
 use super::{Intent, OperationKind, Order, Plan, PlanOptions};
-use crate::cloud::Cloud;
 use crate::cluster::{ClusterSpec, DropletId, Member, Observation, TemporaryLimits};
 use crate::policy::{Policy, Refusal};
 use crate::release::Deployment;
@@ -180,7 +179,7 @@ impl Order {
     }
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Makes the change.
     pub(super) async fn work(&self) -> Result<Vec<DropletResult>, Stop> {
         let change = match &self.order.intent {

@@ -1,6 +1,6 @@
 //! Pauses autoscaling on every machine, or ends the pause. Like other limits, this needs no lock.
 
-use crate::cloud::{ApiRequest, Cloud};
+use crate::cloud::{ApiRequest, DynCloud};
 use crate::cluster::{Observation, Pause};
 use crate::policy::{Refusal, ScalingAction};
 use crate::scaling::plan::PlanContext;
@@ -58,7 +58,7 @@ pub fn plan(pause: Option<Pause>, context: &PlanContext<'_>) -> Result<Plan, Ref
     Ok(Plan { requests, ..context.plan_one(Change::Recover, base, text, Vec::new()) })
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Writes the pause to the base droplet, and deletes the earlier ones.
     pub async fn pause(&self, pause: Option<Pause>) -> Result<Vec<DropletResult>, Stop> {
         let (work, prefix) = (self.start(), &self.spec.clone_prefix);

@@ -1,6 +1,6 @@
 //! Powers a droplet on. If it is behind the load balancer, this waits until it is healthy.
 
-use crate::cloud::{ApiRequest, Cloud};
+use crate::cloud::ApiRequest;
 use crate::cluster::DropletId;
 use crate::findings::power_on_command;
 use crate::policy::{NotChanged, Refusal, ScalingAction};
@@ -39,7 +39,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     Ok(context.plan_one(Change::PowerOn(id), member, text, vec![ApiRequest::power_on(id)]))
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Powers the planned droplet on.
     pub async fn power_on(&self) -> Result<Vec<DropletResult>, Stop> {
         self.work_on_one(async |work, observation, member| {

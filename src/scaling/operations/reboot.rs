@@ -1,6 +1,6 @@
 //! Reboots a droplet while it gets no requests, and waits until it is healthy again.
 
-use crate::cloud::{ApiRequest, Cloud, RebootMethod};
+use crate::cloud::{ApiRequest, RebootMethod};
 use crate::cluster::{Droplet, DropletId, FailureClass, LoadBalancer, Member, Membership, Observation};
 use crate::policy::{NotChanged, NotReleased, Refusal, ScalingAction};
 use crate::scaling::droplet::rebooting::{self, Comeback};
@@ -107,7 +107,7 @@ fn check_spare(droplet: &Droplet, observation: &Observation, min: usize) -> Resu
     Err(Refusal::NoneToSpare { droplets: droplet.name.clone(), min })
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Reboots the planned droplet.
     pub async fn reboot(&self, method: RebootMethod) -> Result<Vec<DropletResult>, Stop> {
         self.work_on_one(async |work, observation, member| {
@@ -128,7 +128,7 @@ impl<C: Cloud> Run<C> {
     }
 }
 
-async fn reboot_outside(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, method: RebootMethod) -> DropletResult {
+async fn reboot_outside(work: &DropletWork<'_>, droplet: &Droplet, method: RebootMethod) -> DropletResult {
     power::reboot(work, droplet, method).await?;
     if power::ensure_on(work, droplet.id).await?.is_none() {
         let text = format!("the reboot has ended. {} was powered off or deleted meanwhile", droplet.name);
@@ -138,7 +138,7 @@ async fn reboot_outside(work: &DropletWork<'_, impl Cloud>, droplet: &Droplet, m
 }
 
 async fn reboot_in_service(
-    work: &DropletWork<'_, impl Cloud>,
+    work: &DropletWork<'_>,
     droplet: &Droplet,
     method: RebootMethod,
     observation: &Observation,

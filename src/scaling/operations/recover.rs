@@ -10,7 +10,7 @@ use futures::{FutureExt, future};
 
 use super::down::marked_removal_requests;
 use super::replace::is_broken;
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, Member, Observation, OperationTag, REBOOTING_TAG, Release, Stage,
     UNPREPARED_TAG, elapsed, legacy, parse_replaces,
@@ -80,7 +80,7 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     })
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Finishes or undoes all unfinished operations.
     pub async fn recover(&self) -> Result<Vec<DropletResult>, Stop> {
         let (observation, planned) = self.lock_cluster().await?;
@@ -124,7 +124,7 @@ impl<C: Cloud> Run<C> {
         } else if any_released(|result| result.as_ref().is_ok_and(|done| done.is(REMOVED) || done.is(FINISHING))) {
             self.set_release_result(Some(FailureClass::Boot));
         }
-        let removals = removals.into_iter().map(|(work, clone)| (work, |_: &DropletWork<'_, C>| clone));
+        let removals = removals.into_iter().map(|(work, clone)| (work, |_: &DropletWork<'_>| clone));
         results.extend(self.remove_all(removals, RemovalTerms::RESUMED, Duration::MAX).await);
         self.delete_leaving_tag(&clones).await;
         Ok(results)
@@ -161,11 +161,7 @@ impl<C: Cloud> Run<C> {
     }
 }
 
-async fn recover_addition(
-    work: &DropletWork<'_, impl Cloud>,
-    observation: &Observation,
-    mut clone: TaggedClone,
-) -> DropletResult {
+async fn recover_addition(work: &DropletWork<'_>, observation: &Observation, mut clone: TaggedClone) -> DropletResult {
     work.set_remains(Some(Remains::Visible));
     let member = observation.member(clone.id);
     let operation = OperationTag::parse_pending(&clone.tag);
@@ -193,7 +189,7 @@ async fn recover_addition(
 }
 
 /// A person may have attached an unprepared clone. It is not prepared while it serves, and loses its tag.
-async fn find_readiness(work: &DropletWork<'_, impl Cloud>, clone: Option<&Member>) -> Result<Readiness, Stop> {
+async fn find_readiness(work: &DropletWork<'_>, clone: Option<&Member>) -> Result<Readiness, Stop> {
     match clone.filter(|clone| clone.droplet.has_tag(UNPREPARED_TAG)) {
         Some(clone) if clone.attached && work.run.spec.has_load_balancer() => {
             work.untag(UNPREPARED_TAG, clone.droplet.id).await.map(|()| Readiness::Ready)
@@ -204,7 +200,7 @@ async fn find_readiness(work: &DropletWork<'_, impl Cloud>, clone: Option<&Membe
 }
 
 /// Returns true if a release created a clone, and wants another version by now.
-fn is_taken_back(work: &DropletWork<'_, impl Cloud>, clone: &Member, observation: &Observation) -> bool {
+fn is_taken_back(work: &DropletWork<'_>, clone: &Member, observation: &Observation) -> bool {
     let is_other = |release: &Release| release.target().is_of(&clone.droplet, &work.run.spec) == Some(false);
     clone.droplet.tags.iter().any(|tag| parse_replaces(tag).is_some())
         && observation.release.as_ref().is_some_and(is_other)
@@ -212,7 +208,7 @@ fn is_taken_back(work: &DropletWork<'_, impl Cloud>, clone: &Member, observation
 
 /// Returns true if there was time for a complete operation, and for another one that tried to finish it. The time starts when
 /// DigitalOcean has created the clone.
-async fn is_late(work: &DropletWork<'_, impl Cloud>, clone: &TaggedClone) -> bool {
+async fn is_late(work: &DropletWork<'_>, clone: &TaggedClone) -> bool {
     let preparation = work.run.preparation().map(|preparation| preparation.timeout).unwrap_or_default();
     let limit = (work.run.spec.timing.longest_operation() + preparation) * 2;
     let is_late = |since| elapsed(since, work.run.cloud.clock().now()) > limit;

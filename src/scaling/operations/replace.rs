@@ -4,7 +4,7 @@ use futures::future;
 
 use super::down::removal_requests;
 use super::up::{addition_requests, droplet_from};
-use crate::cloud::{Cloud, NewDroplet};
+use crate::cloud::NewDroplet;
 use crate::cluster::{
     DropletId, FailureClass, Observation, OperationTag, RETIRED_TAG, ReleaseFailure, ReleaseRecord, Verdict,
     free_clone_names, replaces_tag,
@@ -108,7 +108,7 @@ fn successors(
     new.collect()
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Makes the next step.
     pub async fn replace(&self) -> Result<Vec<DropletResult>, Stop> {
         let (start, spec) = (self.start(), &*self.spec);
@@ -236,7 +236,7 @@ impl<C: Cloud> Run<C> {
 
     /// Removes droplets in parallel.
     async fn remove_together(
-        work: Vec<DropletWork<'_, C>>,
+        work: Vec<DropletWork<'_>>,
         old: &[PlannedDroplet],
         observation: &Observation,
     ) -> Vec<DropletResult> {

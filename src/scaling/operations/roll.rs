@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use futures::future::{self, BoxFuture};
 
-use crate::cloud::Cloud;
 use crate::cluster::{Droplet, DropletId, FailureClass, Member, Observation, ROLLING_TAG};
 use crate::policy::{Refusal, ScalingAction};
 use crate::release::droplet_names;
@@ -82,7 +81,7 @@ pub fn plan(task: &RollingTask, context: &PlanContext<'_>) -> Result<Plan, Refus
     })
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Runs the task on its droplets.
     pub async fn roll(&self, task: &RollingTask) -> Result<Vec<DropletResult>, Stop> {
         let (observation, planned) = self.lock_cluster().await?;
@@ -95,12 +94,7 @@ impl<C: Cloud> Run<C> {
     }
 }
 
-async fn roll(
-    work: &DropletWork<'_, impl Cloud>,
-    task: &RollingTask,
-    member: &Member,
-    observation: &Observation,
-) -> DropletResult {
+async fn roll(work: &DropletWork<'_>, task: &RollingTask, member: &Member, observation: &Observation) -> DropletResult {
     let (id, name) = (member.droplet.id, &member.droplet.name);
     let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
     let was_attached = balancer.sends_to(&member.droplet);

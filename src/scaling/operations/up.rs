@@ -3,7 +3,7 @@
 use futures::future;
 use tokio::sync::Semaphore;
 
-use crate::cloud::{ApiRequest, Cloud, NewDroplet};
+use crate::cloud::{ApiRequest, DynCloud, NewDroplet};
 use crate::cluster::{
     ClusterSpec, Cost, Droplet, Image, Intake, MAX_NEW_DROPLETS, Membership, Observation, OperationTag, UNPREPARED_TAG,
     elapsed, format_duration, free_clone_names,
@@ -179,7 +179,7 @@ pub fn addition_requests(new: &NewDroplet, intake: Intake<'_>, spec: &ClusterSpe
     requests
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Adds the planned clones.
     pub async fn up(&self) -> Result<Vec<DropletResult>, Stop> {
         let (mut observation, mut planned) = self.lock_cluster().await?;
@@ -206,7 +206,7 @@ impl<C: Cloud> Run<C> {
     /// Adds these clones in parallel, as many at a time as DigitalOcean creates.
     pub async fn add_all(
         &self,
-        work: Vec<DropletWork<'_, C>>,
+        work: Vec<DropletWork<'_>>,
         new: Vec<(NewDroplet, OperationTag)>,
         other_sizes: &[String],
         observation: &Observation,

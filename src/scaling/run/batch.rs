@@ -8,7 +8,7 @@ use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, sleep};
 
 use super::{DropletWork, Pace, Run, lock};
-use crate::cloud::{Cloud, CloudError, Usage};
+use crate::cloud::{CloudError, DynCloud, Usage};
 use crate::cluster::{Droplet, DropletId, LoadBalancer, Observation, ReleaseState};
 use crate::observe::health::{self, Checked};
 use crate::scaling::Phase;
@@ -19,7 +19,7 @@ const FEW_CLONES: usize = 3;
 /// How many times `step_poll` passes between the starts of two clones of a release. Each takes about 20 requests, and 250 are allowed in a minute.
 const STAGGER_STEPS: u32 = 2;
 
-impl<C: Cloud> Run<C> {
+impl Run {
     fn is_in_batch(&self) -> bool {
         lock(&self.state).clones.len() > FEW_CLONES
     }
@@ -31,7 +31,7 @@ impl<C: Cloud> Run<C> {
 }
 
 /// Waits for the turn of this clone in a large step of a release.
-pub async fn wait_for_turn(work: &DropletWork<'_, impl Cloud>, observation: &Observation) {
+pub async fn wait_for_turn(work: &DropletWork<'_>, observation: &Observation) {
     if work.run.terms.pace == Pace::Spread && work.index > FEW_CLONES {
         let is_busy = |usage: Usage| usage.minute_left < usage.minute_limit / 2;
         let _turn = work.run.turn.lock().await;
@@ -47,7 +47,7 @@ pub async fn wait_for_turn(work: &DropletWork<'_, impl Cloud>, observation: &Obs
 
 /// Adds a clone with one of the places in which DigitalOcean creates droplets. A release hands it on as soon as the clone has booted.
 pub async fn holding<T>(
-    work: &DropletWork<'_, impl Cloud>,
+    work: &DropletWork<'_>,
     mut place: Option<SemaphorePermit<'_>>,
     mut addition: impl Future<Output = T> + Unpin,
 ) -> T {
@@ -62,7 +62,7 @@ pub async fn holding<T>(
 
 /// Returns the health of these droplets. The clones of a batch share a response that is younger than `max_age`.
 pub async fn read_health(
-    work: &DropletWork<'_, impl Cloud>,
+    work: &DropletWork<'_>,
     balancer: &LoadBalancer,
     droplets: &[&Droplet],
     max_age: Duration,

@@ -11,7 +11,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::cloud::{Cloud, CloudError};
+use crate::cloud::ConsistentCloud;
+use crate::cloud::{CloudError, DynCloud};
 use crate::cluster::{ClusterSpec, DropletId, FailureClass, Lock, Nonce, Problem, elapsed, is_unknown_tag};
 use crate::scaling::result::Stop;
 use crate::scaling::{Phase, Refusal};
@@ -24,8 +25,8 @@ pub const USABLE_FOR: Duration = Duration::from_secs(Lock::LEASE.as_secs() / 2);
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(15);
 
 /// The lock that an operation holds.
-pub(crate) struct Lease<C> {
-    cloud: Arc<C>,
+pub(crate) struct Lease {
+    cloud: Arc<ConsistentCloud>,
     spec: Arc<ClusterSpec>,
     /// The base droplet, which has the lock as a tag.
     pub base: DropletId,
@@ -40,9 +41,9 @@ struct Written {
     tags: Vec<String>,
 }
 
-impl<C: Cloud> Lease<C> {
+impl Lease {
     /// A lock that is not acquired yet.
-    pub fn new(cloud: Arc<C>, spec: Arc<ClusterSpec>, base: DropletId, nonce: Nonce) -> Self {
+    pub fn new(cloud: Arc<ConsistentCloud>, spec: Arc<ClusterSpec>, base: DropletId, nonce: Nonce) -> Self {
         let lock = Lock::new(whole_seconds(cloud.clock().now()), nonce).with_host(&host_name());
         let tags = vec![lock.tag(&spec.clone_prefix)];
         Self { cloud, spec, base, written: Mutex::new(Written { lock, at: None, tags }) }

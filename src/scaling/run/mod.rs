@@ -21,12 +21,12 @@ pub use self::terms::{BackoffScope, Pace, Reads, Terms};
 pub use self::work::DropletWork;
 use super::result::{DropletResult, Stop};
 use super::{CloneProgress, OperationState, Order, Outcome, Plan, PlanOptions};
-use crate::cloud::{Cloud, CloudError, ConsistentCloud};
+use crate::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::cluster::{
     ClusterSpec, Droplet, DropletId, FailureClass, LabelledSeries, Marker, Member, Nonce, Observation, OperationTag,
     RecordedReason, ScalingRecord,
 };
-use crate::observe::Observer;
+use crate::observe::ClusterObserver;
 use crate::policy::{Policy, Refusal};
 
 /// Receives the progress of an operation.
@@ -47,27 +47,27 @@ pub enum Remains {
 }
 
 /// The observer, and the last observation with the time when it was started.
-pub struct Reader<C> {
-    pub observer: Observer<C>,
+pub struct Reader {
+    pub observer: ClusterObserver,
     pub last: Option<(Instant, Arc<Observation>)>,
 }
 
 /// A running operation.
-pub struct Run<C> {
-    pub cloud: Arc<ConsistentCloud<C>>,
+pub struct Run {
+    pub cloud: Arc<ConsistentCloud>,
     pub spec: Arc<ClusterSpec>,
     /// The configured policy.
     pub policy: Arc<Policy>,
     pub order: Order,
     pub terms: Terms,
     pub nonce: Nonce,
-    pub reader: AsyncMutex<Reader<C>>,
+    pub reader: AsyncMutex<Reader>,
     /// The last health checks that a clone of a batch has read, and when.
     pub health_checks: AsyncMutex<Option<(Instant, Vec<LabelledSeries>)>>,
     /// Held by the clone of a release that starts next.
     pub turn: AsyncMutex<()>,
     /// The lock on the cluster, once the operation has something to change.
-    pub lease: OnceLock<Lease<ConsistentCloud<C>>>,
+    pub lease: OnceLock<Lease>,
     /// The marker that it has written.
     pub marker: OnceLock<Marker>,
     /// The tag of its scaling record.
@@ -90,7 +90,7 @@ pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// The base droplet, once it has the lock.
     pub fn base(&self) -> Option<DropletId> {
         self.lease.get().map(|lease| lease.base)
@@ -127,12 +127,12 @@ impl<C: Cloud> Run<C> {
     }
 
     /// The start of the operation, before it works on clones.
-    pub fn start(&self) -> DropletWork<'_, C> {
+    pub fn start(&self) -> DropletWork<'_> {
         DropletWork { run: self, index: 0 }
     }
 
     /// Starts the work on these clones. All of them have waited for the lock.
-    pub fn work_on(&self, clones: impl IntoIterator<Item = (Option<DropletId>, String)>) -> Vec<DropletWork<'_, C>> {
+    pub fn work_on(&self, clones: impl IntoIterator<Item = (Option<DropletId>, String)>) -> Vec<DropletWork<'_>> {
         let now = self.cloud.clock().now();
         let mut count = 0;
         self.update(|state| {
@@ -146,11 +146,7 @@ impl<C: Cloud> Run<C> {
     }
 
     /// Starts the work on the existing droplets of a plan.
-    pub fn work_on_planned<'a>(
-        &self,
-        plan: &Plan,
-        observation: &'a Observation,
-    ) -> Vec<(DropletWork<'_, C>, &'a Member)> {
+    pub fn work_on_planned<'a>(&self, plan: &Plan, observation: &'a Observation) -> Vec<(DropletWork<'_>, &'a Member)> {
         let members: Vec<&Member> =
             plan.existing().iter().filter_map(|planned| observation.member(planned.droplet)).collect();
         let work = self.work_on(members.iter().map(|member| (Some(member.droplet.id), member.droplet.name.clone())));
@@ -160,7 +156,7 @@ impl<C: Cloud> Run<C> {
     /// Locks the cluster, and works on the only droplet of the plan.
     pub async fn work_on_one(
         &self,
-        work: impl AsyncFnOnce(&DropletWork<'_, C>, &Observation, &Member) -> DropletResult,
+        work: impl AsyncFnOnce(&DropletWork<'_>, &Observation, &Member) -> DropletResult,
     ) -> Result<Vec<DropletResult>, Stop> {
         let (observation, planned) = self.lock_cluster().await?;
         let Some((droplet, member)) = &self.work_on_planned(&planned, &observation).pop() else {

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use super::lease::Lease;
 use super::{BackoffScope, Run};
-use crate::cloud::Cloud;
+use crate::cloud::DynCloud;
 use crate::cluster::{Lock, Marker, Observation, Pause, Role, TemporaryLimits, elapsed, legacy};
 use crate::policy::Refusal;
 use crate::scaling::result::Stop;
 use crate::scaling::{Phase, Plan};
 
-impl<C: Cloud> Run<C> {
+impl Run {
     /// Plans, locks the cluster, and plans again. The returned plan is current, and no other operation is running. If
     /// the first plan is refused, nothing was written.
     pub async fn lock_cluster(&self) -> Result<(Arc<Observation>, Plan), Stop> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::{Reads, Remains, Run, lock};
-use crate::cloud::{Cloud, CloudError};
+use crate::cloud::{CloudError, DynCloud};
 use crate::cluster::{Droplet, DropletId, FailureClass, Observation};
 use crate::scaling::result::{DropletResult, Stop, summarize};
 use crate::scaling::{CloneProgress, Phase};
@@ -19,13 +19,13 @@ const LOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const INTERVAL_PER_CLONE: Duration = Duration::from_millis(500);
 
 /// The work on one droplet of an operation.
-pub struct DropletWork<'a, C> {
-    pub run: &'a Run<C>,
+pub struct DropletWork<'a> {
+    pub run: &'a Run,
     /// The position of the droplet in the operation.
     pub index: usize,
 }
 
-impl<C: Cloud> DropletWork<'_, C> {
+impl DropletWork<'_> {
     fn change_progress(&self, change: impl FnOnce(&mut CloneProgress)) {
         self.run.update(|state| {
             if let Some(clone) = state.clones.get_mut(self.index) {
@@ -205,7 +205,7 @@ impl<C: Cloud> DropletWork<'_, C> {
             let read = async {
                 match self.run.terms.reads {
                     Reads::Release if lock(&self.run.state).droplet().is_none() => {
-                        Box::pin(reader.observer.read_for_release()).await
+                        reader.observer.read_for_release().await
                     }
                     Reads::Droplets | Reads::Release => reader.observer.read().await,
                     Reads::Health => reader.observer.read_with_health().await,

@@ -20,7 +20,7 @@ use super::changes::Changes;
 use super::detail_schedule::DetailSchedule;
 use super::{AppState, ClusterState, Command, ConnectionState, DropletDetail, EventKind, Outage, PastMetrics, event};
 use crate::backtest::savings::{NoEstimate, Savings};
-use crate::cloud::{Cloud, CloudError};
+use crate::cloud::{CloudError, DynCloud};
 use crate::cluster::{DropletId, Group, GroupId, PoolEvent, Resources, Timing};
 use crate::findings::{Level, watched_findings};
 use crate::observe::{Allowance, Gap, MetricResponses, WatchedMetrics, listing_requests};
@@ -46,8 +46,8 @@ struct GroupMemory {
     pool_size: Option<usize>,
 }
 
-pub(super) struct AccountTask<C> {
-    cloud: Arc<C>,
+pub(super) struct AccountTask {
+    cloud: Arc<dyn DynCloud>,
     publisher: watch::Sender<Arc<AppState>>,
     state: AccountState,
     needs_publish: bool,
@@ -72,9 +72,9 @@ pub(super) struct AccountTask<C> {
     outage: Outage,
 }
 
-impl<C: Cloud> AccountTask<C> {
+impl AccountTask {
     pub fn new(
-        cloud: Arc<C>,
+        cloud: Arc<dyn DynCloud>,
         publisher: watch::Sender<Arc<AppState>>,
         setup: AccountSetup,
         focus: Option<usize>,

@@ -8,9 +8,8 @@ use tokio::time::Instant;
 
 use super::{AccountJob, AccountTask};
 use crate::backtest::savings::{NoEstimate, SAVINGS_PERIOD, Savings};
-use crate::cloud::Cloud;
 use crate::cluster::Metric;
-use crate::observe::{Interest, read_account, read_past_traffic};
+use crate::observe::{Interest, read_account, read_traffic};
 use crate::worker::{ConnectionState, detail};
 
 /// The metrics in a row of droplets.
@@ -22,7 +21,7 @@ const MIN_CHARTED: usize = 8;
 /// A week of requests, the health checks, and the CPU usage of some droplets.
 const ESTIMATE_REQUESTS: f64 = 20.0;
 
-impl<C: Cloud> AccountTask<C> {
+impl AccountTask {
     pub(super) fn start_due_jobs(&mut self, focus: usize) {
         let is_due = |at: &mut Instant| *at <= Instant::now();
         if self.next_listing.take_if(is_due).is_some() {
@@ -103,7 +102,7 @@ impl<C: Cloud> AccountTask<C> {
         self.estimating.insert(group.id.clone());
         let cloud = Arc::clone(&self.cloud);
         let estimate = async move {
-            let past = read_past_traffic(&*cloud, &observation, &spec, SAVINGS_PERIOD).await;
+            let past = read_traffic(&*cloud, &observation, &spec, SAVINGS_PERIOD).await;
             let past = past.map_err(|error| NoEstimate::Unread(error.to_string()))?;
             // The replay must not delay the clusters that this thread scales.
             let replay = spawn_blocking(move || Savings::estimate(&observation, past)).await;

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use super::ClusterTask;
-use crate::cloud::Cloud;
 use crate::cluster::LiveLoad;
 use crate::live::LoadWatch;
 use crate::policy::Surge;
@@ -15,7 +14,7 @@ pub(super) struct FastPath {
     had_surge: bool,
 }
 
-impl<C: Cloud> ClusterTask<'_, C> {
+impl ClusterTask<'_> {
     /// Starts or stops the samples, and tells them which droplets serve.
     pub(super) fn update_fast_path(&mut self) {
         let source = self.shared.live.as_ref().filter(|_| self.state.auto && self.inbox.policy.fast_path);

@@ -6,13 +6,12 @@ use jiff::Timestamp;
 use tokio::task::JoinError;
 
 use super::{ClusterJob, ClusterTask};
-use crate::cloud::Cloud;
 use crate::next::{Goal, Next, Obstacle, allows_next};
 use crate::policy::Refusal;
 use crate::scaling::{Change, Intent, Operation, OperationKind, OperationState, Order, Outcome};
 use crate::worker::{ClusterState, Evaluation, EventKind};
 
-impl<C: Cloud> ClusterTask<'_, C> {
+impl ClusterTask<'_> {
     /// Runs an operation that the user has confirmed. Finishes an interrupted operation first.
     pub(super) fn run_requested(&mut self, order: Order) {
         if order.kind().is_of_pause() && self.shared.refusal.is_none() {
@@ -47,10 +46,8 @@ impl<C: Cloud> ClusterTask<'_, C> {
 
     /// Runs what needs no lock. It does not become the last operation, whose droplets are looked after without autoscaling, too.
     fn run_beside(&mut self, order: Order) {
-        let (runner, shared) = (self.runner.fork(), Arc::clone(&self.shared));
-        self.jobs.spawn(async move {
-            ClusterJob::RanBeside(Box::new(runner.run(order, Arc::new(|_| {}), shared.stopped.cancelled()).await))
-        });
+        let running = self.runner.fork().run(order, Arc::new(|_| {}), self.shared.stopped.clone());
+        self.jobs.spawn(async move { ClusterJob::RanBeside(Box::new(running.await)) });
     }
 
     fn recovery_before(&self, order: &Order) -> Option<Order> {
@@ -131,10 +128,9 @@ impl<C: Cloud> ClusterTask<'_, C> {
         if !order.kind().is_of_release() {
             self.log(EventKind::OperationStarted { kind: order.kind(), droplet, reason });
         }
-        let runner = self.runner.fork();
-        let (shared, report) = (Arc::clone(&self.shared), Arc::clone(&self.reporter));
+        let running = self.runner.fork().run(order, Arc::clone(&self.reporter), self.shared.stopped.clone());
         // Not one of `jobs`, so that it continues if this task crashes.
-        self.operation = Some(tokio::spawn(async move { runner.run(order, report, shared.stopped.cancelled()).await }));
+        self.operation = Some(tokio::spawn(running));
         self.schedule();
     }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::ClusterTask;
-use crate::cloud::Cloud;
 use crate::cluster::{Timing, elapsed};
 
 /// Clusters in the background are refreshed at this multiple of the normal interval.
@@ -14,7 +13,7 @@ const BACKGROUND_INTERVAL_FACTOR: u32 = 5;
 /// The shortest interval between refreshes during an operation.
 const MIN_OPERATION_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
-impl<C: Cloud> ClusterTask<'_, C> {
+impl ClusterTask<'_> {
     pub(super) fn refresh_soon(&mut self) {
         self.must_refresh = true;
         self.schedule();

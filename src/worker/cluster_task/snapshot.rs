@@ -5,14 +5,14 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::{ClusterJob, ClusterTask};
-use crate::cloud::{Cloud, ConsistentCloud};
+use crate::cloud::ConsistentCloud;
 use crate::cluster::Image;
 use crate::findings::Level;
 use crate::scaling::{Change, Deployment, OperationKind, Order, Outcome};
 use crate::setup::{SNAPSHOT_TIME, SetupError, SnapshotTaker};
 use crate::worker::{ClusterState, EventKind, event};
 
-impl<C: Cloud> ClusterTask<'_, C> {
+impl ClusterTask<'_> {
     /// Replaces any release that waits here. Taking this one back only cancels that.
     pub(super) fn request_snapshot(&mut self, deployment: Deployment) {
         self.cancel_snapshot();

@@ -1,0 +1,113 @@
+//! [`Controller`], which names its cloud in its type and is stopped by any future.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::cloud::{Cloud, CloudError};
+use crate::cluster::{ClusterSpec, Metric, Observation, Series};
+use crate::journal::JournalWriter;
+use crate::observe::Samples;
+use crate::policy::Policy;
+use crate::release::Deployment;
+use crate::scaling::{Nonces, Operation, OperationState, Reporter};
+use crate::worker::{ClusterController, Driver, Evaluation, ReleaseEnd, cancelled_by};
+
+/// Controls one cluster.
+pub struct Controller<C>(ClusterController, PhantomData<Arc<C>>);
+
+impl<C: Cloud> Controller<C> {
+    /// Returns a controller that also reads the metrics in `shown`. `range` is the period that the history covers.
+    pub fn new(
+        cloud: Arc<C>,
+        spec: Arc<ClusterSpec>,
+        policy: Arc<Policy>,
+        shown: &[Metric],
+        range: Duration,
+        nonces: Nonces,
+    ) -> Self {
+        Self(ClusterController::new(cloud, spec, policy, shown, range, nonces), PhantomData)
+    }
+
+    /// Records operations and decisions.
+    #[must_use]
+    pub fn with_journal(self, journal_writer: Option<Arc<JournalWriter>>) -> Self {
+        Self(self.0.with_journal(journal_writer), PhantomData)
+    }
+
+    /// Starts with the requests that the forecast needs, and gives the current ones to `save` after each evaluation.
+    #[must_use]
+    pub fn with_requests(self, requests: Series, save: impl Fn(&Series) + Send + Sync + 'static) -> Self {
+        Self(self.0.with_requests(requests, Arc::new(save)), PhantomData)
+    }
+
+    /// Adopts the clones of version `2f7c62e` in the next evaluation, unless the policy only gives advice.
+    #[must_use]
+    pub fn with_upgrade(self, is_allowed: bool) -> Self {
+        Self(self.0.with_upgrade(is_allowed), PhantomData)
+    }
+
+    /// Sets the metrics to read in addition to those of the policy, and the period that their history covers.
+    pub fn show(&mut self, metrics: &[Metric], range: Duration) {
+        self.0.show(metrics, range);
+    }
+
+    /// Looks up the ids of load balancer and snapshot again in the next evaluation.
+    pub fn clear_name_cache(&mut self) {
+        self.0.clear_name_cache();
+    }
+
+    /// Returns the history of the metrics and the period that it covers.
+    #[must_use]
+    pub fn history(&self) -> (&Samples, Duration) {
+        self.0.history()
+    }
+
+    /// Reads the cluster and decides. Changes nothing but the tags of clones that [`Self::with_upgrade`] adopts.
+    pub async fn evaluate(&mut self) -> Result<Evaluation, CloudError> {
+        self.0.evaluate().await
+    }
+
+    /// Reads what the start of a release is checked against. Like [`Self::evaluate`], but without metrics.
+    pub async fn read_for_release(&mut self) -> Result<Observation, CloudError> {
+        self.0.read_for_release().await
+    }
+
+    /// Deletes expired tags from the base droplet, and once an hour unused tags from the account.
+    pub async fn clean_up(&mut self, observation: &Observation) {
+        self.0.clean_up(observation).await;
+    }
+
+    /// Runs an operation until it ends. When `stop` resolves, it releases its lock and ends early. Any
+    /// controller can continue it.
+    pub async fn run(&self, operation: Operation, report: Reporter, stop: impl Future<Output = ()>) -> OperationState {
+        cancelled_by(stop, |stop| self.0.runner().run(operation.into(), report, stop)).await
+    }
+
+    /// Does what autoscaling does after an evaluation: tells other machines about it, deletes expired tags, and runs the operation that
+    /// is due. Changes nothing if the policy only gives advice.
+    pub async fn act(
+        &mut self,
+        evaluation: &Evaluation,
+        report: Reporter,
+        stop: impl Future<Output = ()>,
+    ) -> Option<OperationState> {
+        self.0.start_round(&evaluation.observation).await;
+        let act = async |stop| {
+            let driver = Driver::new(&mut self.0, &|_| {}, report, stop);
+            driver.knowing(Some(Arc::clone(&evaluation.observation))).pursue(&evaluation.goal()).await.1.pop()
+        };
+        cancelled_by(stop, act).await
+    }
+
+    /// Starts a release, or continues it, and makes its steps until it has ended or `stop` resolves. `say` gets what happens.
+    pub async fn release(
+        &mut self,
+        deployment: &Deployment,
+        say: &(dyn Fn(&str) + Sync),
+        report: Reporter,
+        stop: impl Future<Output = ()>,
+    ) -> ReleaseEnd {
+        cancelled_by(stop, |stop| self.0.release(deployment, say, report, stop)).await
+    }
+}
