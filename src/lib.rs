@@ -37,6 +37,7 @@ pub mod scaling;
 mod service;
 pub mod setup;
 pub mod simulator;
+mod sort;
 mod sources;
 pub mod ssh;
 mod suggest;

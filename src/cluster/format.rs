@@ -3,6 +3,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::sort::Sort;
+
 /// Formats a count with its noun: `1 droplet`, `3 droplets`.
 #[must_use]
 pub fn plural(count: usize, noun: &str) -> String {
@@ -13,7 +15,7 @@ pub fn plural(count: usize, noun: &str) -> String {
 #[must_use]
 pub fn short_list<T, N: fmt::Display>(items: &[T], name: impl Fn(&T) -> N) -> String {
     let mut names: Vec<String> = items.iter().map(|item| name(item).to_string()).collect();
-    names.sort_by_cached_key(|name| {
+    names.stable_sort_by_key(|name| {
         // Otherwise web1000 would come before web999.
         let (word, number) = name.split_at(name.trim_end_matches(|c: char| c.is_ascii_digit()).len());
         format!("{word}{number:0>20}")

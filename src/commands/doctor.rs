@@ -25,6 +25,7 @@ use crate::program::options::OutputFormat;
 use crate::program::session::Session;
 use crate::scaling::{OperationState, expired_tags};
 use crate::service::send_test;
+use crate::sort::Sort;
 use crate::worker::Evaluation;
 
 /// The arguments of `doctor`.
@@ -84,7 +85,7 @@ pub async fn run(args: &DoctorArgs, trials: Trials, session: &Session, console: 
     let observation = &evaluation.observation;
     let mut found = check(session, &evaluation).await;
     found.extend(Box::pin(run_trials(trials, observation, session, console)).await?);
-    found.sort_by_key(|diagnosis| Reverse(diagnosis.level));
+    found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
     let is_half_done = observation.members.iter().any(|it| it.stage().needs_operation() || it.is_rolling());
     if let Some(lock) = observation.lock().filter(|_| args.fix && is_half_done) {
         return Err(Refusal::in_flight(lock, observation.at).into());

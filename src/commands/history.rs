@@ -29,6 +29,7 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::options::{Global, OutputFormat};
 use crate::recording::{LastWords, RecordedEvent, RecordedPeriod, RecordingKey};
 use crate::release::PastRelease;
+use crate::sort::Sort;
 
 /// The arguments of `history`.
 #[derive(Debug, Clone, Default, Args)]
@@ -98,7 +99,7 @@ pub async fn run(
     let is_wanted = |record: &Record| cluster.as_ref().is_none_or(|cluster| record.cluster == *cluster);
     let mut records = read_journal(&folder, console)?;
     records.extend(read_service_journal(&folder, config.as_ref().ok(), console));
-    records.sort_by_key(|record| record.at);
+    records.stable_sort_by_key(|record| record.at);
     let mut tail = Tail::new(&folder);
     records.retain(is_wanted);
     let cloud = match &config {
@@ -292,7 +293,7 @@ fn merge(records: Vec<Record>, recording: RecordedPeriod, cloud: CloudHistory) -
         entries.push(HistoryEntry::Problem(event, name));
     }
     entries.extend(recording.last_words.into_iter().map(HistoryEntry::LastWords));
-    entries.sort_by_key(HistoryEntry::at);
+    entries.stable_sort_by_key(HistoryEntry::at);
     entries
 }
 

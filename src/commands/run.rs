@@ -24,6 +24,7 @@ use crate::program::options::interval;
 use crate::program::session::Session;
 use crate::program::signals::Signals;
 use crate::program::subject::Subject;
+use crate::sort::Sort;
 use crate::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_shell};
 use crate::text::escape;
 
@@ -219,7 +220,7 @@ fn describe(results: &[(&Droplet, RemoteResult)], style: Style) -> String {
             None => groups.push((result, vec![droplet])),
         }
     }
-    groups.sort_by_key(|(result, droplets)| (result.exit != Ok(0), Reverse(droplets.len())));
+    groups.stable_sort_by_key(|(result, droplets)| (result.exit != Ok(0), Reverse(droplets.len())));
     let mut text = String::new();
     for (index, (result, droplets)) in groups.iter().enumerate() {
         let is_counted = index == 0 && droplets.len() > MAX_NAMES && !style.wide;

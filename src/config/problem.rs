@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
+use crate::sort::Sort;
+
 /// A place in a file. Lines and columns start at 1.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
@@ -85,7 +87,7 @@ pub struct ConfigErrors(Vec<ConfigError>);
 
 impl ConfigErrors {
     pub(super) fn new(mut problems: Vec<ConfigError>) -> Self {
-        problems.sort();
+        problems.stable_sort();
         problems.dedup();
         Self(problems)
     }

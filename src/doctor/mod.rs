@@ -33,6 +33,7 @@ pub use token::{MissingScopes, SCOPES};
 
 use crate::cluster::{Droplet, DropletId};
 use crate::findings::Level;
+use crate::sort::Sort;
 
 /// What a problem is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -140,6 +141,6 @@ pub fn diagnose(facts: &Facts<'_>) -> Vec<Diagnosis> {
     found.extend(clones::check(facts));
     found.extend(limits::check(facts));
     found.extend(targets::check(facts));
-    found.sort_by_key(|diagnosis| Reverse(diagnosis.level));
+    found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
     found
 }

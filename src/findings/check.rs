@@ -13,6 +13,7 @@ use crate::cluster::{
 };
 use crate::policy::{Limits, Policy};
 use crate::release::deploy_command;
+use crate::sort::Sort;
 
 /// Fewer server errors are no problem, whatever their share.
 const FEW_ERRORS: f64 = 10.0;
@@ -44,7 +45,7 @@ pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
             finding.kind = FindingKind::DetachedTogether;
         }
     }
-    findings.sort_by_key(|finding| Reverse(finding.level()));
+    findings.stable_sort_by_key(|finding| Reverse(finding.level()));
     findings
 }
 

@@ -5,6 +5,7 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 
 use super::{Record, file};
+use crate::sort::Sort;
 
 /// The start of each line.
 const LINE_START: &str = "{\"journal\":";
@@ -28,7 +29,7 @@ pub fn read(folder: &Path) -> io::Result<Contents> {
             Err(error) => return Err(error),
         }
     }
-    contents.records.sort_by_key(|record| record.at);
+    contents.records.stable_sort_by_key(|record| record.at);
     Ok(contents)
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::peers::{Measure, Peers};
 use super::{Disk, Gauge, KEPT_S, LiveSample, ProgramUsage, SCAN_INTERVAL_S, Scan, Timeline, Track, format_bytes};
 use crate::cluster::{DropletId, Role, format_duration};
+use crate::sort::Sort;
 
 /// A runaway program uses this many vCPUs more than on other droplets.
 const RUNAWAY_CORES: f64 = 0.3;
@@ -103,7 +104,7 @@ pub fn find_anomalies(
         }
         found.extend(anomalies.into_iter().map(|anomaly| (track.member.droplet.id, anomaly)));
     }
-    found.sort_by_key(|(_, anomaly)| !anomaly.is_severe());
+    found.stable_sort_by_key(|(_, anomaly)| !anomaly.is_severe());
     found
 }
 

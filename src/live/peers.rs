@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use super::{Gauge, LiveSample};
+use crate::sort::Sort;
 
 /// A number by which droplets are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,7 +39,7 @@ impl<'a> Peers<'a> {
         let mut sorted = self.sorted.borrow_mut();
         let values = sorted.entry(measure).or_insert_with(|| {
             let mut values: Vec<f64> = self.samples.iter().filter_map(|sample| measure.of(sample)).collect();
-            values.sort_by(f64::total_cmp);
+            values.stable_sort_by(f64::total_cmp);
             values
         });
         let Some(own) = without.and_then(|sample| measure.of(sample)) else {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::{LiveSample, ProgramUsage, Timeline};
 use crate::cluster::{Member, Role, short_list};
+use crate::sort::Sort;
 
 /// A program that has run for less may be a short job.
 const MIN_EXTRA_AGE_S: f64 = 5.0;
@@ -65,7 +66,7 @@ pub fn sum_programs(timeline: &Timeline, boot_time: Duration) -> Vec<ProgramTota
             difference: compare(&droplets, &programs, boot_time),
         });
     }
-    totals.sort_by(|a, b| b.rank().partial_cmp(&a.rank()).unwrap_or(std::cmp::Ordering::Equal));
+    totals.stable_sort_by(|a, b| b.rank().partial_cmp(&a.rank()).unwrap_or(std::cmp::Ordering::Equal));
     totals
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::cluster::{Metric, Unit};
+use crate::sort::Sort;
 
 /// The time between two lists of programs. They cost more than the rest, and are hard to read if they change each second.
 pub const SCAN_INTERVAL_S: i64 = 4;
@@ -165,7 +166,7 @@ impl Scan {
         mut programs: Vec<ProgramUsage>,
         previous: Option<&Self>,
     ) -> Self {
-        programs.sort_by(|a, b| b.cpu_percent.total_cmp(&a.cpu_percent).then(b.memory_kib.cmp(&a.memory_kib)));
+        programs.stable_sort_by(|a, b| b.cpu_percent.total_cmp(&a.cpu_percent).then(b.memory_kib.cmp(&a.memory_kib)));
         let share = |program: ProgramUsage| match previous.and_then(|scan| scan.find(&program.name)) {
             Some(known) if **known == program => Arc::clone(known),
             Some(known) => Arc::new(ProgramUsage { name: Arc::clone(&known.name), ..program }),

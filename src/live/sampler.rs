@@ -12,6 +12,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 use super::LiveSample;
 use crate::cloud::Clock;
 use crate::cluster::{Droplet, DropletId, Member, Outliers};
+use crate::sort::Sort;
 use crate::ssh::{SshError, Streams};
 
 /// Later responses are part of the next batch.
@@ -111,7 +112,7 @@ impl Sampler {
         outliers: &Outliers,
     ) {
         let mut members: Vec<&Member> = members.into_iter().collect();
-        members.sort_by_cached_key(|member| {
+        members.stable_sort_by_key(|member| {
             let id = member.droplet.id;
             let urgency = urgent.iter().position(|other| *other == id).unwrap_or(usize::MAX);
             (urgency, outliers.rank(member), !self.streams.contains(id))

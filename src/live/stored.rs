@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{Disk, Gauge, LiveSample, ProgramUsage, Scan};
+use crate::sort::Sort;
 use crate::text::clean;
 
 /// The programs that use the most CPU are kept, and the largest of the others.
@@ -93,7 +94,7 @@ impl StoredSample {
 fn store_programs(sample: &LiveSample) -> Vec<StoredProgram> {
     let mut programs: Vec<&ProgramUsage> = sample.programs().collect();
     if let Some(others) = programs.get_mut(BUSIEST..) {
-        others.sort_by_key(|program| std::cmp::Reverse(program.certain_memory_kib()));
+        others.stable_sort_by_key(|program| std::cmp::Reverse(program.certain_memory_kib()));
     }
     let store = |it: &&ProgramUsage| {
         let (cpu, mib) = (whole(it.cpu_percent * 10.0), it.memory_kib.div_ceil(1024));

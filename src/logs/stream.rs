@@ -10,6 +10,7 @@ use super::parse::{FILE_HEADING, LineParser};
 use super::script::past_lines_to_read;
 use super::{LogEnd, LogLine, LogNotice, LogQuery, LogReport, LogSink, MAX_LINES_PER_SECOND};
 use crate::cluster::LogSource;
+use crate::sort::Sort;
 use crate::ssh::{LineReader, SshError};
 use crate::text::contains_ignoring_case;
 
@@ -161,7 +162,7 @@ impl PastLines {
 
     /// Several files arrive one after another, so the last lines are not always the newest.
     fn keep_newest(&mut self, count: usize) {
-        self.lines.sort_by_key(|line| line.at);
+        self.lines.stable_sort_by_key(|line| line.at);
         self.lines.drain(..self.lines.len().saturating_sub(count));
     }
 

@@ -9,6 +9,7 @@ use crate::cluster::{
     ClusterSpec, Droplet, DropletId, Member, Observation, Problem, Release, ReleaseRecord, ReleaseState, Role, Tag,
     TagValue, is_unknown_tag, legacy, parse_releasing, parse_replaces,
 };
+use crate::sort::Sort;
 
 /// Combines the responses.
 pub fn assemble(spec: &ClusterSpec, at: Timestamp, mut droplets: Vec<Droplet>, resolved: Resolved) -> Observation {
@@ -31,7 +32,7 @@ pub fn assemble(spec: &ClusterSpec, at: Timestamp, mut droplets: Vec<Droplet>, r
         });
     }
     read_base_tags(&mut observation, &droplets, spec);
-    droplets.sort_by_key(|d| (observation.base != Some(d.id), d.created_at, d.id));
+    droplets.stable_sort_by_key(|d| (observation.base != Some(d.id), d.created_at, d.id));
     let sends_to = |droplet: &Droplet| resolved.load_balancer.as_ref().is_some_and(|lb| lb.sends_to(droplet));
     observation.members = droplets
         .into_iter()
@@ -76,13 +77,13 @@ fn read_base_tags(observation: &mut Observation, droplets: &[Droplet], spec: &Cl
         }
     }
     // Within one second, stopping comes last. If that is wrong, the machine is still there to write a new tag.
-    observation.presences.sort_by_key(|presence| (presence.at, !presence.is_on));
-    observation.markers.sort();
-    observation.locks.sort();
-    observation.backoffs.sort();
-    observation.release_backoffs.sort();
-    observation.limits.sort();
-    observation.pauses.sort();
+    observation.presences.stable_sort_by_key(|presence| (presence.at, !presence.is_on));
+    observation.markers.stable_sort();
+    observation.locks.stable_sort();
+    observation.backoffs.stable_sort();
+    observation.release_backoffs.stable_sort();
+    observation.limits.stable_sort();
+    observation.pauses.stable_sort();
 }
 
 /// Reads the release from the tags of the droplets and from those that will be restored. `unused` are the account's other tags.

@@ -15,6 +15,7 @@ use crate::cloud::{CloudError, DynCloud};
 use crate::cluster::{Droplet, LoadSample, Member, Metric, Observation, Problem, Reading, Responses, Scope, elapsed};
 use crate::policy::FORECAST_RANGE;
 use crate::policy::target::LOOKBACK_STEPS;
+use crate::sort::Sort;
 
 impl ClusterObserver {
     /// Reads these metrics once, for the droplets of an observation.
@@ -47,7 +48,7 @@ impl ClusterObserver {
             .collect()
             .await;
         // The reported error must not depend on which request finished first.
-        responses.sort_by_key(|(turn, ..)| *turn);
+        responses.stable_sort_by_key(|(turn, ..)| *turn);
         let mut failures = Vec::new();
         for (_, response, job) in responses {
             match response {

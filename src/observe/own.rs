@@ -10,6 +10,7 @@ use jiff::Timestamp;
 use super::{ClusterObserver, schedule};
 use crate::cloud::{DynCloud, Window};
 use crate::cluster::{Estimate, LoadSample, Metric, MetricOrigin, Observation, Problem, Reading, Sample, elapsed};
+use crate::sort::Sort;
 use crate::sources::{self, SampleSource, SourceError, SourceValue};
 
 /// The most samples that are requested of the past.
@@ -86,7 +87,7 @@ impl ClusterObserver {
             let loads = samples.map(|sample| self.own_load(*metric, *sample, serving));
             observation.history.extend(loads.map(|load| LoadSample { missing: usize::from(!is_complete), ..load }));
         }
-        observation.history.sort_by_key(|sample| sample.at);
+        observation.history.stable_sort_by_key(|sample| sample.at);
     }
 
     /// Returns the samples since the last gap. What was needed during a gap is unknown.

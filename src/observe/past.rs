@@ -15,6 +15,7 @@ use crate::cloud::{CloudError, DynCloud, Window};
 use crate::cluster::{
     ClusterSpec, Droplet, LoadBalancerId, LoadBalancerSeries, Metric, Observation, Sample, Series, Source,
 };
+use crate::sort::Sort;
 
 /// The most requests for one series. For three weeks, the API then returns every sample.
 const MAX_WINDOWS: u32 = 38;
@@ -135,7 +136,7 @@ fn estimate_capacity(
         Some((requests.at(*at)? / droplets as f64, cpu.iter().sum::<f64>() / cpu.len() as f64))
     };
     let mut samples: Vec<(f64, f64)> = cpu.iter().filter_map(per_droplet).collect();
-    samples.sort_by(|(a, _), (b, _)| b.total_cmp(a));
+    samples.stable_sort_by(|(a, _), (b, _)| b.total_cmp(a));
     samples.truncate(samples.len().div_ceil(4));
     let total_requests: f64 = samples.iter().map(|(requests, _)| requests).sum();
     let total_cpu: f64 = samples.iter().map(|(_, cpu)| cpu).sum();

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 
 use super::health::HealthChecks;
 use crate::cluster::{DropletId, DropletSeries, Metric, Reading, Responses, Sample, Series, Source, last};
+use crate::sort::Sort;
 
 /// Traffic below this can end between two samples. Busier traffic does not.
 const FADED_REQUESTS_PER_SECOND: f64 = 1.0;
@@ -193,7 +194,7 @@ impl Samples {
             let mut all: Vec<Sample> =
                 self.droplets.values().filter_map(|m| m.get(&metric)).flat_map(Series::samples).copied().collect();
             // Each droplet's samples are already in order, which makes this sort fast.
-            all.sort_by_key(|sample| sample.at);
+            all.stable_sort_by_key(|sample| sample.at);
             if !all.is_empty() {
                 cluster.insert(metric, Series::new(all.chunk_by(|a, b| a.at == b.at).map(mean)));
             }

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::DropletId;
+use crate::sort::Sort;
 
 /// The largest sample. More droplets would not make the margin of error much smaller.
 const MAX_SAMPLE: usize = 100;
@@ -55,7 +56,7 @@ impl Sampling {
         let round = step / groups;
         // Numbers from similar seeds are similar, so this is done twice.
         let random = |seed| fastrand::Rng::with_seed(seed).u64(..);
-        droplets.sort_by_cached_key(|id| random(random(id.0) ^ round));
+        droplets.stable_sort_by_key(|id| random(random(id.0) ^ round));
         droplets.into_iter().skip(start).take(self.size).collect()
     }
 }

@@ -19,6 +19,7 @@ use crate::cluster::{
 };
 use crate::policy::FORECAST_RANGE;
 use crate::policy::target::LOOKBACK_STEPS;
+use crate::sort::Sort;
 
 /// The share of the hourly requests that metrics may use. The rest is for droplets and operations. Requests of other users of
 /// the token are subtracted before.
@@ -174,14 +175,14 @@ impl FetchSchedule {
         };
         let mut jobs = self.droplet_jobs(&groups(&[Metric::Disk]), &droplets, window);
         let read = droplets.len() - jobs.len();
-        jobs.sort_by_key(|(fetched_at, _)| *fetched_at);
+        jobs.stable_sort_by_key(|(fetched_at, _)| *fetched_at);
         jobs.into_iter().take(MAX_DISKS.saturating_sub(read)).map(|(_, job)| (Some(due.now), job)).collect()
     }
 
     /// Returns the most overdue jobs, as many as may be sent in this minute.
     fn select_affordable(&mut self, mut jobs: Vec<DueJob>, now: Timestamp, budget: f64) -> Vec<Job> {
         // Recent samples, which decisions depend on, come before the history.
-        jobs.sort_by_key(|(fetched_at, job)| (job.span(), *fetched_at));
+        jobs.stable_sort_by_key(|(fetched_at, job)| (job.span(), *fetched_at));
         let mut sent = 0.0;
         let affordable = jobs.into_iter().map(|(_, job)| job).take_while(|job| {
             sent += job.requests();

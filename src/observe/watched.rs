@@ -16,6 +16,7 @@ use crate::cluster::{
     Droplet, DropletId, DropletStatus, Group, Health, LoadBalancerId, Member, Metric, Observation, PoolEvent,
     Resources, Responses, Role, Scope, Source, Timing, elapsed,
 };
+use crate::sort::Sort;
 
 /// The first window has at least this many steps, to tell a silent agent from a missing one.
 const MIN_STEPS: u32 = 15;
@@ -103,7 +104,7 @@ impl WatchedMetrics {
             .filter_map(|key| Some((self.window(&key, interest.range, now)?, key)))
             .collect();
         let is_row = |key: &SeriesKey| matches!(key, SeriesKey::Droplet(..));
-        due.sort_by_key(|(_, key)| (is_row(key), self.coverage.get(key).map(|coverage| coverage.tried_at)));
+        due.stable_sort_by_key(|(_, key)| (is_row(key), self.coverage.get(key).map(|coverage| coverage.tried_at)));
         let (count, mut requests) = (due.len(), 0.0);
         // One request for each size of droplet may be added below.
         let [for_new, for_updates] = [false, true].map(|is_update| allowance.available(usage, is_update) - 4.0);
@@ -216,7 +217,7 @@ impl WatchedMetrics {
             Some(self.balancers.get(&balancer.id)?.checks.latest(&droplets, resources.at, self.timing.metrics_step * 3))
         });
         let mut all: Vec<(DropletId, Checked)> = of_pools.chain(of_balancers.flatten()).collect();
-        all.sort_by_key(|(_, checked)| (checked.health == Health::Unhealthy, checked.health == Health::Healthy));
+        all.stable_sort_by_key(|(_, checked)| (checked.health == Health::Unhealthy, checked.health == Health::Healthy));
         all.into_iter().collect()
     }
 

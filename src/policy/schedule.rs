@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::Policy;
 use crate::cluster::{Observation, TemporaryLimits};
+use crate::sort::Sort;
 
 /// The minimum and maximum number of droplets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -93,7 +94,7 @@ impl Schedule {
                 }
             }
         }
-        found.sort_by_key(|(at, time, _)| (*at, *time));
+        found.stable_sort_by_key(|(at, time, _)| (*at, *time));
         found.into_iter().map(|(at, _, entry)| (at, entry)).collect()
     }
 
@@ -160,7 +161,7 @@ impl Policy {
         let dates = self.schedule.dates().flat_map(|((from, until), _)| [from, until]);
         let starts = self.schedule.starts(now).into_iter().map(|(at, _)| at);
         let mut changes: Vec<Timestamp> = starts.chain(dates).chain(temporary.map(|limits| limits.until)).collect();
-        changes.sort();
+        changes.stable_sort();
         let current = self.limits_at(now, temporary);
         let later = changes.into_iter().filter(|at| *at > now).map(|at| (at, self.limits_at(at, temporary)));
         let (at, limits) = later.into_iter().find(|(_, limits)| *limits != current)?;

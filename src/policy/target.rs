@@ -10,6 +10,7 @@ use jiff::Timestamp;
 
 use super::{ForecastMode, Need, Policy, forecast, stepwise};
 use crate::cluster::{LoadSample, Metric, Observation, OwnKind, elapsed};
+use crate::sort::Sort;
 
 /// The period that decisions are based on.
 const LOOKBACK: Duration = Duration::from_secs(90 * 60);
@@ -76,7 +77,7 @@ pub fn recommend(observation: &Observation, current: usize, policy: &Policy) -> 
     let down = needs.iter().map(|need| need.recent).max().unwrap_or(0);
     let can_shrink = unknown.is_empty() && down > 0;
     let desired = if up > current || !can_shrink { up.max(current) } else { down.min(current) };
-    needs.sort_by_key(|need| {
+    needs.stable_sort_by_key(|need| {
         std::cmp::Reverse(if up > current { (need.droplets, 0) } else { (need.recent, need.droplets) })
     });
     TargetRecommendation { desired, needs, unknown }

@@ -11,6 +11,7 @@ use crate::cloud::DynCloud;
 use crate::cluster::{Droplet, Group, GroupId, LogSource, Resources, short_list};
 use crate::config::Environment;
 use crate::observe::{ClusterObserver, Gap, MetricSelection};
+use crate::sort::Sort;
 use crate::suggest::did_you_mean;
 
 /// What a command line asks for. Without a configuration, `--cluster` takes the place of the cluster.
@@ -140,7 +141,7 @@ pub fn choose_droplet<'a>(
     }
     let mut named: Vec<&Droplet> = droplets.filter(|droplet| droplet.name == wanted).collect();
     // A droplet can be in two clusters.
-    named.sort_by_key(|droplet| droplet.id);
+    named.stable_sort_by_key(|droplet| droplet.id);
     named.dedup_by_key(|droplet| droplet.id);
     if named.len() < 2 {
         return Ok(named.pop());

@@ -6,6 +6,8 @@ use std::hash::Hasher;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::sort::Sort;
+
 /// Below the state folder. Its name has the version of the format.
 const FOLDER: &str = "recording/v1";
 
@@ -92,14 +94,14 @@ pub fn find(state_folder: &Path, key: RecordingKey, [from, to]: [i64; 2]) -> io:
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         all => all?.filter(|file| hours.contains(&file.hour) && file.key.matches(key)).collect(),
     };
-    files.sort_by(|a, b| (a.hour, &a.run).cmp(&(b.hour, &b.run)));
+    files.stable_sort_by(|a, b| (a.hour, &a.run).cmp(&(b.hour, &b.run)));
     Ok(files)
 }
 
 /// Deletes the oldest files until the rest is young enough, and leaves `room_bytes` below the limit.
 pub fn prune(folder: &Path, retention: RecordingLimits, now_hour: i64, room_bytes: u64) -> io::Result<()> {
     let mut files: Vec<RecordedFile> = list(folder)?.collect();
-    files.sort_by_key(|file| std::cmp::Reverse(file.hour));
+    files.stable_sort_by_key(|file| std::cmp::Reverse(file.hour));
     let mut bytes = room_bytes;
     for file in files {
         bytes += fs::metadata(&file.path).map_or(0, |it| it.len());

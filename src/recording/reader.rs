@@ -10,6 +10,7 @@ use super::entry::{LastWords, RecordedDroplet, RecordedEntry, RecordedEvent, Rec
 use super::files::{self, RecordingKey};
 use crate::cluster::{Metric, Sample, Series};
 use crate::live::{LiveBatch, LiveSample, LiveUpdate, StoredSample};
+use crate::sort::Sort;
 
 /// Longer lines are damaged.
 const MAX_LINE_BYTES: u64 = 1 << 20;
@@ -75,7 +76,7 @@ impl RecordedPeriod {
     pub fn events_without(&self, own_run: &str) -> Vec<RecordedEvent> {
         const SAME_S: i64 = 300;
         let mut all: Vec<&(Arc<str>, RecordedEvent)> = self.events.iter().collect();
-        all.sort_by_key(|(_, event)| event.at);
+        all.stable_sort_by_key(|(_, event)| event.at);
         let mut last = BTreeMap::<&str, (&str, i64)>::new();
         all.retain(|(run, event)| {
             let is_repeated = last

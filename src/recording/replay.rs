@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use super::RecordedPeriod;
 use super::entry::{LaneState, LastWords, RecordedDroplet, RecordedEvent, time};
 use crate::cluster::{DropletId, Metric, Sample, Scope, Series};
+use crate::sort::Sort;
 use crate::worker::PastMetrics;
 
 /// A recorded sample counts for this long. Charts of long periods have other times than the recording.
@@ -51,7 +52,7 @@ impl Playback {
     #[must_use]
     pub fn new(recording: &RecordedPeriod, history: &PastMetrics, own_run: &str) -> Self {
         let mut last_words = recording.last_words.clone();
-        last_words.sort_by_key(|words| words.at);
+        last_words.stable_sort_by_key(|words| words.at);
         let (lanes, covered) = lanes(recording);
         let has_deleted = lanes.iter().any(|lane| lane.gone_by.is_some());
         let metrics = history.cluster.iter().filter(|(metric, _)| has_deleted && metric.scope() == Scope::Droplet);
@@ -107,7 +108,7 @@ fn lanes(recording: &RecordedPeriod) -> (Vec<Lane>, Vec<[Timestamp; 2]>) {
             .and_modify(|lane| lane.gone_by = lane.gone_by.or(lane.spans.is_empty().then(|| time(words.at))));
     }
     let mut lanes: Vec<Lane> = lanes.into_values().collect();
-    lanes.sort_by_key(|lane| (!lane.droplet.is_base, lane.droplet.created_at));
+    lanes.stable_sort_by_key(|lane| (!lane.droplet.is_base, lane.droplet.created_at));
     (lanes, covered)
 }
 

@@ -11,6 +11,7 @@ use crate::cluster::{
     format_time_left, plural, short_list,
 };
 use crate::policy::Policy;
+use crate::sort::Sort;
 
 /// Where the last release stands.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -64,7 +65,7 @@ impl ReleaseProgress {
 fn served_versions(observation: &Observation) -> Vec<ServedVersion> {
     let mut serving: Vec<_> =
         observation.serving().map(|m| ((observation.image_of(m), &m.droplet.size.slug), &m.droplet.name)).collect();
-    serving.sort_by_key(|(version, _)| std::cmp::Reverse(*version));
+    serving.stable_sort_by_key(|(version, _)| std::cmp::Reverse(*version));
     let versions = serving.chunk_by(|a, b| a.0 == b.0).map(|same| {
         let (image, size) = same[0].0;
         let droplets = same.iter().map(|(_, name)| (*name).clone()).collect();

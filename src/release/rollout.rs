@@ -6,6 +6,7 @@ use crate::cluster::{
     ReleaseState, Role, Version,
 };
 use crate::policy::{NotChanged, NotReleased, Policy, Refusal};
+use crate::sort::Sort;
 
 /// Returns true for clones that a release replaces. Those that a person has protected, powered off or detached stay.
 #[must_use]
@@ -85,7 +86,7 @@ impl<'a> Rollout<'a> {
         let clones = self.observation.members.iter().filter(|member| is_replaceable(member, self.spec));
         let mut outdated: Vec<&Member> =
             clones.filter(|clone| clone.replaces.is_none() && self.is_outdated(clone)).collect();
-        outdated.sort_by_key(|clone| clone.serves());
+        outdated.stable_sort_by_key(|clone| clone.serves());
         outdated
     }
 

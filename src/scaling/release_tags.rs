@@ -7,6 +7,7 @@ use crate::cluster::{
     Backoff, DropletId, Observation, Release, ReleaseRecord, elapsed, parse_releasing, parse_replaces,
 };
 use crate::policy::Refusal;
+use crate::sort::Sort;
 
 /// How many releases the cluster's history has.
 const KEPT_RECORDS: usize = 20;
@@ -72,7 +73,7 @@ pub async fn end_release(work: &DropletWork<'_>, observation: &Observation) -> R
     // The last one says that there is something to delete.
     let is_running = |tag: &AccountTag| parse_releasing(&spec.clone_prefix, &tag.name).is_some();
     tags.retain(|tag| is_running(tag) || Backoff::parse(&spec.release_prefix(), &tag.name).is_some());
-    tags.sort_by_key(|tag| (is_running(tag), tag.is_attached));
+    tags.stable_sort_by_key(|tag| (is_running(tag), tag.is_attached));
     for tag in &tags {
         work.change(|| work.run.cloud.delete_tag(&tag.name)).await?;
     }

@@ -13,6 +13,7 @@ use crate::cloud::DynCloud;
 use crate::cluster::{Backoff, ClusterSpec, FailureClass, Nonce};
 use crate::observe::ClusterObserver;
 use crate::policy::{Policy, Refusal};
+use crate::sort::Sort;
 
 /// Creates the random id of an operation.
 pub type Nonces = Arc<dyn Fn() -> Nonce + Send + Sync>;
@@ -175,7 +176,7 @@ async fn read_backoffs(run: &Run, prefix: &str) -> Vec<Backoff> {
     let Some(base) = run.base() else { return Vec::new() };
     let tags = run.cloud.droplet(base).await.map(|d| d.tags).unwrap_or_default();
     let mut known: Vec<Backoff> = tags.iter().filter_map(|t| Backoff::parse(prefix, t)).collect();
-    known.sort();
+    known.stable_sort();
     known
 }
 

@@ -4,6 +4,7 @@ use futures::future;
 
 use crate::cloud::{Cloud, Result};
 use crate::cluster::{Droplet, DropletId, Image, LoadBalancer, Membership, SERVING, owning_cluster, power_on_tag};
+use crate::sort::Sort;
 
 /// The droplets, load balancers and snapshots of an account.
 #[derive(Debug, Clone, Default)]
@@ -42,9 +43,9 @@ impl Inventory {
         let lists =
             future::try_join4(cloud.all_droplets(), cloud.load_balancers(), cloud.snapshots(), pool_members).await?;
         let (mut droplets, mut load_balancers, mut snapshots, pool_members) = lists;
-        droplets.sort_by_key(|droplet| (droplet.created_at, droplet.id));
+        droplets.stable_sort_by_key(|droplet| (droplet.created_at, droplet.id));
         load_balancers.retain(|balancer| !balancer.is_global());
-        snapshots.sort_by_key(|image| std::cmp::Reverse((image.created_at, image.id)));
+        snapshots.stable_sort_by_key(|image| std::cmp::Reverse((image.created_at, image.id)));
         Ok(Self { droplets, load_balancers, snapshots, pool_members })
     }
 

@@ -14,6 +14,7 @@ use crate::cluster::{
 use crate::observe::{ClusterObserver, MetricSelection};
 use crate::policy::Refusal;
 use crate::scaling::{Lease, Nonces, Stop};
+use crate::sort::Sort;
 
 /// Why the tags are not removed, or not all of them.
 #[derive(Debug, thiserror::Error)]
@@ -108,7 +109,7 @@ impl TagRemoval {
         };
         tags.retain(|tag| spec.is_named_by_prefix(&tag.name) || spec.is_named_by_tag(&tag.name));
         // If this is interrupted, old records must not look like the current one, and no clone may outlive the version in use.
-        tags.sort_by_key(|tag| (tag.droplets > 0, !spec.is_named_by_tag(&tag.name)));
+        tags.stable_sort_by_key(|tag| (tag.droplets > 0, !spec.is_named_by_tag(&tag.name)));
         let (mut removed, mut kept) = (Vec::new(), Vec::new());
         for tag in tags {
             match users.reason_to_keep(&tag, &observation, spec) {

@@ -14,6 +14,7 @@ use crate::cluster::{DropletId, Sample, ScalingRecord, elapsed, format_duration,
 use crate::findings::{Finding, Level, RESOLVED};
 use crate::policy::{Decision, Refusal};
 use crate::scaling::{OperationKind, Outcome};
+use crate::sort::Sort;
 use crate::text::clean;
 
 /// Older events are dropped.
@@ -330,7 +331,7 @@ impl ClusterState {
         let mut all: Vec<Cow<Event>> = self.events.iter().rev().map(Cow::Borrowed).collect();
         all.extend(recorded.chain(earlier).map(Cow::Owned));
         // Events of the same second keep their order.
-        all.sort_by_key(|event| Reverse(event.at.as_second()));
+        all.stable_sort_by_key(|event| Reverse(event.at.as_second()));
         all.into_iter()
     }
 

@@ -23,6 +23,7 @@ use crate::cluster::{
     LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
 };
 use crate::hook::{Hooks, Processes};
+use crate::sort::Sort;
 
 /// The API's maximum.
 pub(super) const PER_PAGE: u32 = 200;
@@ -245,7 +246,7 @@ impl Cloud for Client {
     async fn actions(&self, droplet: DropletId) -> Result<Vec<DropletAction>> {
         let request = ApiRequest::get(&["droplets", &droplet.to_string(), "actions"], "droplet:read");
         let mut actions: Vec<DropletAction> = self.list::<wire::Action, _>(request, "actions", PER_PAGE).await?;
-        actions.sort_by_key(|action| std::cmp::Reverse(action.started_at));
+        actions.stable_sort_by_key(|action| std::cmp::Reverse(action.started_at));
         Ok(actions)
     }
 

@@ -10,6 +10,7 @@ use crate::cluster::{
     Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool, Sign, Tag, TagKind, TagValue,
     is_reserved_tag, owning_cluster,
 };
+use crate::sort::Sort;
 
 /// What an account contains at one moment.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -94,7 +95,7 @@ impl Resources {
         let group = |(id, listed): (GroupId, BTreeSet<DropletId>)| self.build(id, &listed);
         let mut groups: Vec<Group> = listed.into_iter().map(group).collect();
         groups.retain(|group| !group.listed.is_empty() || group.manager != Some(Manager::Kubernetes));
-        groups.sort_by_cached_key(|group| (group.id.rank(), group.name.to_lowercase()));
+        groups.stable_sort_by_key(|group| (group.id.rank(), group.name.to_lowercase()));
         groups
     }
 
@@ -151,7 +152,7 @@ impl Resources {
             GroupId::Others | GroupId::Kubernetes => listed.contains(&droplet.id),
         };
         let mut droplets: Vec<&Droplet> = self.droplets.values().filter(is_member).collect();
-        droplets.sort_by_key(|droplet| (droplet.created_at, droplet.id));
+        droplets.stable_sort_by_key(|droplet| (droplet.created_at, droplet.id));
         let name = match &id {
             _ if only.is_some() => droplets.first().map_or("deleted", |droplet| &droplet.name),
             GroupId::Account => "account",

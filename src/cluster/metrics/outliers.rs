@@ -7,6 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::cluster::{DropletId, Health, Member, Metric, elapsed, format_duration};
+use crate::sort::Sort;
 
 /// With fewer droplets, none of them is usual.
 const MIN_DROPLETS: usize = 5;
@@ -89,7 +90,7 @@ impl Outliers {
     #[must_use]
     pub fn sickest_first<'a>(&self, members: &'a [Member]) -> Vec<&'a Member> {
         let mut members: Vec<&Member> = members.iter().collect();
-        members.sort_by_cached_key(|member| self.rank(member));
+        members.stable_sort_by_key(|member| self.rank(member));
         members
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::cluster::LabelledSeries;
+use crate::sort::Sort;
 
 /// The responses in one step of the API.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
@@ -71,7 +72,7 @@ impl Responses {
 /// Returns the value that this percentage of the others does not exceed.
 pub(crate) fn quantile(values: impl IntoIterator<Item = f64>, percent: usize) -> Option<f64> {
     let mut values: Vec<f64> = values.into_iter().collect();
-    values.sort_by(f64::total_cmp);
+    values.stable_sort_by(f64::total_cmp);
     values.get(values.len().checked_sub(1)? * percent / 100).copied()
 }
 

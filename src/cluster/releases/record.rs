@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::cluster::tags::fields::{MAX_TAG_LENGTH, host_label, parse_unix_seconds};
 use crate::cluster::{Release, ReleaseState, Tag, TagValue, Verdict, Version};
+use crate::sort::Sort;
 
 /// What a person asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -163,7 +164,7 @@ impl ReleaseRecord {
     pub(crate) fn history(records: impl Iterator<Item = Self>, origin: Timestamp, release: &Release) -> Vec<Self> {
         let mut records: Vec<Self> =
             records.filter(|record| record.origin == origin && record.number <= release.number).collect();
-        records.sort_by_key(|record| (record.number, record.minutes));
+        records.stable_sort_by_key(|record| (record.number, record.minutes));
         records.into_iter().map(|record| (record.id, record)).collect::<BTreeMap<_, _>>().into_values().collect()
     }
 }

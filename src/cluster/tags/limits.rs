@@ -7,6 +7,7 @@ use jiff::Timestamp;
 
 use super::fields::parse_unix_seconds;
 use crate::cluster::{Tag, TagValue, elapsed};
+use crate::sort::Sort;
 
 /// Limits that end by themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,7 +59,7 @@ impl TemporaryLimits {
     #[must_use]
     pub fn parse_all<'a>(prefix: &str, tags: impl IntoIterator<Item = &'a String>) -> Vec<Self> {
         let mut limits: Vec<Self> = tags.into_iter().filter_map(|tag| Self::parse(prefix, tag)).collect();
-        limits.sort();
+        limits.stable_sort();
         limits
     }
 

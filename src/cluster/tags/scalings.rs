@@ -9,6 +9,7 @@ use serde::{Serialize, Serializer};
 
 use super::fields::{host_label, parse_unix_seconds};
 use crate::cluster::{Busy, Metric, Tag, TagValue, elapsed};
+use crate::sort::Sort;
 
 /// Older entries are deleted.
 const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
@@ -140,7 +141,7 @@ impl ScalingRecord {
     #[must_use]
     pub fn parse_all<'a>(prefix: &str, tags: impl IntoIterator<Item = &'a str>) -> Vec<Self> {
         let mut entries: Vec<Self> = tags.into_iter().filter_map(|tag| Self::parse(prefix, tag)).collect();
-        entries.sort_by_key(|entry| entry.at);
+        entries.stable_sort_by_key(|entry| entry.at);
         entries
     }
 

@@ -14,6 +14,7 @@ use crate::journal::{Record, RecordKind};
 use crate::program::console::{Ink, Style, safe};
 use crate::release::PastRelease;
 use crate::scaling::{OperationKind, Phase};
+use crate::sort::Sort;
 
 /// The records of one operation.
 struct RecordedOperation<'a> {
@@ -54,7 +55,7 @@ fn operations(entries: &[HistoryEntry]) -> Vec<RecordedOperation<'_>> {
         operation.phases.extend(record.droplet.zip(record.phase.as_deref()));
     }
     let mut operations: Vec<RecordedOperation> = operations.into_values().collect();
-    operations.sort_by_key(|operation| operation.first.at);
+    operations.stable_sort_by_key(|operation| operation.first.at);
     operations
 }
 
@@ -107,7 +108,7 @@ pub fn summary(entries: &[HistoryEntry], style: Style) -> Vec<Vec<Cell>> {
             _ => {}
         }
     }
-    rows.sort_by_key(|(at, _)| *at);
+    rows.stable_sort_by_key(|(at, _)| *at);
     rows.into_iter().map(|(_, row)| row).collect()
 }
 

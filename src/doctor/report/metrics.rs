@@ -11,6 +11,7 @@ use crate::cloud::{DynCloud, Window};
 use crate::cluster::{
     Droplet, DropletSeries, DropletStatus, LabelledSeries, LoadBalancer, LoadBalancerSeries, Responses, Timing, elapsed,
 };
+use crate::sort::Sort;
 
 const RANGE: Duration = Duration::from_secs(3600);
 /// Droplets that are tried until one has metrics.
@@ -67,7 +68,7 @@ async fn find_droplet<'a>(
     window: Window,
 ) -> (Option<&'a Droplet>, Option<Vec<LabelledSeries>>) {
     let mut running: Vec<&Droplet> = droplets.iter().filter(|it| it.status == DropletStatus::Active).collect();
-    running.sort_by_key(|droplet| (!has_agent(droplet), droplet.created_at));
+    running.stable_sort_by_key(|droplet| (!has_agent(droplet), droplet.created_at));
     let mut first = None;
     for droplet in running.into_iter().take(MAX_DROPLETS) {
         let cpu = survey.call("cpu", survey.client.droplet_series(droplet.id, DropletSeries::Cpu, window)).await;

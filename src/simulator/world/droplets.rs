@@ -14,6 +14,7 @@ use crate::simulator::droplet::{Blueprint, DEFAULT_PROJECT, Droplet, State};
 use crate::simulator::machine::Machine;
 use crate::simulator::scenario::FirewallConfig;
 use crate::simulator::{ApiError, size};
+use crate::sort::Sort;
 
 /// How long the action of a shutdown without effect runs.
 const SHUTDOWN_WITHOUT_EFFECT: Duration = Duration::from_secs(300);
@@ -30,7 +31,7 @@ impl World {
         let had_tag =
             |droplet: &&Droplet| self.is_visible(droplet) && droplet.tags_at(at).is_some_and(|tags| tags.contains(tag));
         let mut found: Vec<&Droplet> = self.droplets.values().chain(deleted).filter(had_tag).collect();
-        found.sort_by_key(|droplet| droplet.id);
+        found.stable_sort_by_key(|droplet| droplet.id);
         found
     }
 

@@ -7,6 +7,7 @@ use ratatui::layout::{Constraint, Layout, Rect};
 
 use super::{App, Page};
 use crate::keymap::{KeyAction, KeyContext};
+use crate::sort::Sort;
 use crate::tui::frame;
 use crate::tui::header::draw_header;
 use crate::tui::view::{Context, Hint, Target};
@@ -49,7 +50,7 @@ impl App {
         let context = self.shared.context(filter);
         let latest = Context { state: &self.latest, cluster: self.latest.cluster(context.settings.cluster), ..context };
         if !draw_header(frame, header, &latest, &location) {
-            hints.sort_by_key(|(action, _)| {
+            hints.stable_sort_by_key(|(action, _)| {
                 !matches!(action, KeyAction::Back | KeyAction::PreviousTab | KeyAction::NextTab)
             });
         }

@@ -13,6 +13,7 @@ use crate::findings::Level;
 use crate::keymap::{KeyAction, KeyContext};
 use crate::policy::Refusal;
 use crate::scaling::{Change, Deployment, Order};
+use crate::sort::Sort;
 use crate::tui::format::age;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::worker::ClusterState;
@@ -54,7 +55,7 @@ fn choose_options(deployment: Deployment, cluster: &ClusterState) -> Vec<Effect>
 /// Returns the account's snapshots, the newest first, each with what matters for a release.
 pub fn describe_snapshots(observation: &Observation) -> Vec<(&Image, String)> {
     let mut images: Vec<&Image> = observation.snapshots.iter().collect();
-    images.sort_by_key(|image| Reverse((image.created_at, image.id)));
+    images.stable_sort_by_key(|image| Reverse((image.created_at, image.id)));
     let describe = |image: &Image| {
         let details = [
             (observation.snapshot.as_ref() == Some(image)).then(|| "in use".to_owned()),

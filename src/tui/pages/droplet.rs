@@ -17,6 +17,7 @@ use crate::findings::Level;
 use crate::keymap::KeyAction;
 use crate::live::LiveSample;
 use crate::scaling::{Intent, OperationKind};
+use crate::sort::Sort;
 use crate::tui::export::Records;
 use crate::tui::format::{UNKNOWN, age, date};
 use crate::tui::overlays::confirm;
@@ -284,7 +285,7 @@ impl View for DropletPage {
             draw_programs(frame, programs, context, sample);
         } else {
             let mut metrics: Vec<Metric> = droplet_metrics().collect();
-            metrics.sort_by_key(|metric| *metric != Metric::Cpu);
+            metrics.stable_sort_by_key(|metric| *metric != Metric::Cpu);
             for (metric, place) in metrics.iter().zip(place_charts(charts, metrics.len())) {
                 Charts::new(context).metric(frame, place, *metric, Some(member));
             }

@@ -10,6 +10,7 @@ use super::chart::Chart;
 use super::{Period, note, panel};
 use crate::cluster::{Busy, DropletId, Metric};
 use crate::recording::{Lane, LaneState, Playback};
+use crate::sort::Sort;
 use crate::tui::format::fit_name;
 use crate::tui::replay_feed::RecordedPast;
 use crate::tui::view::Context;
@@ -74,7 +75,7 @@ pub fn draw_lanes(
 /// metrics.
 fn choose<'a>(all: &[&'a Lane], most: usize, selected: Option<DropletId>) -> Vec<&'a Lane> {
     let mut chosen: Vec<(usize, &Lane)> = all.iter().copied().enumerate().collect();
-    chosen.sort_by_cached_key(|(_, lane)| {
+    chosen.stable_sort_by_key(|(_, lane)| {
         let has_failed = lane.spans.iter().any(|(_, condition)| *condition == LaneState::Failing);
         (
             selected != Some(DropletId(lane.droplet.id)),
@@ -85,7 +86,7 @@ fn choose<'a>(all: &[&'a Lane], most: usize, selected: Option<DropletId>) -> Vec
         )
     });
     chosen.truncate(most);
-    chosen.sort_by_key(|(place, _)| *place);
+    chosen.stable_sort_by_key(|(place, _)| *place);
     chosen.into_iter().map(|(_, lane)| lane).collect()
 }
 

@@ -16,6 +16,7 @@ use crate::cluster::{DropletId, Member, format_duration, short_list};
 use crate::findings::Level;
 use crate::keymap::KeyAction;
 use crate::live::{Anomaly, Gauge, KEPT_S, Silence};
+use crate::sort::Sort;
 use crate::ssh::check_running;
 use crate::tui::Theme;
 use crate::tui::format::{UNKNOWN, clock};
@@ -145,7 +146,7 @@ pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Ve
     }
     let mut groups: Vec<_> = groups.into_iter().collect();
     // The numbers in the texts change, and must not change the order.
-    groups.sort_by_key(|((level, _), names)| (*level, names[0]));
+    groups.stable_sort_by_key(|((level, _), names)| (*level, names[0]));
     let hidden = groups.len().saturating_sub(most);
     let describe = |((level, text), names): ((Reverse<Level>, String), Vec<&str>)| {
         let (symbol, style) = theme.level(level.0);

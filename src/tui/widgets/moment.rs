@@ -12,6 +12,7 @@ use crate::cluster::DropletId;
 use crate::live::{Gauge, LiveSample, format_bytes};
 use crate::logs::Severity;
 use crate::recording::LastWords;
+use crate::sort::Sort;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::replay_feed::RecordedPast;
 use crate::tui::view::Context;
@@ -86,7 +87,7 @@ pub fn last_lines(words: &LastWords, rows: usize, context: &Context) -> Vec<Line
     let mut places: Vec<usize> = (0..all.len()).rev().collect();
     let errors: Vec<usize> =
         places.iter().copied().filter(|place| all[*place].1 == Severity::Error).take(rows.div_ceil(2)).collect();
-    places.sort_by_key(|place| !errors.contains(place));
+    places.stable_sort_by_key(|place| !errors.contains(place));
     places.truncate(rows);
     places.sort_unstable();
     let line = |place: usize| {

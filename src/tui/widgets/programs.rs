@@ -12,6 +12,7 @@ use super::{indented, panel};
 use crate::cluster::Metric;
 use crate::column::Column;
 use crate::live::{LiveSample, ProgramTotal, ProgramUsage, format_bytes, sum_programs};
+use crate::sort::Sort;
 use crate::tui::view::Context;
 
 /// The kernel keeps 15 characters of a name.
@@ -24,7 +25,7 @@ pub fn draw_program_totals(frame: &mut Frame, area: Rect, context: &Context) {
     let Some(live) = context.live.filter(|_| !area.is_empty()) else { return };
     let mut totals = sum_programs(&live.timeline, context.cluster.spec.timing.boot);
     if sorts_by_memory(context) {
-        totals.sort_by(|a, b| b.memory_bytes.total_cmp(&a.memory_bytes));
+        totals.stable_sort_by(|a, b| b.memory_bytes.total_cmp(&a.memory_bytes));
     }
     let scans = || live.timeline.samples().filter_map(|(_, sample)| sample.scan.as_ref());
     let all = scans().count();
@@ -63,7 +64,7 @@ pub fn draw_programs(frame: &mut Frame, area: Rect, context: &Context, sample: &
     };
     let mut programs: Vec<&ProgramUsage> = sample.programs().collect();
     if sorts_by_memory(context) {
-        programs.sort_by_key(|program| Reverse(program.memory_kib));
+        programs.stable_sort_by_key(|program| Reverse(program.memory_kib));
     }
     let row = |program: &&ProgramUsage| {
         let [memory, count] = sizes(f64::from(program.memory_kib) * 1024.0, program.processes.into());

@@ -5,6 +5,7 @@ use ratatui::layout::{Constraint, Layout, Rect};
 
 use super::{ChartSubject, Charts, value};
 use crate::cluster::Metric;
+use crate::sort::Sort;
 use crate::tui::view::Context;
 
 /// The size of a chart at least, with its border.
@@ -23,7 +24,7 @@ fn subjects(context: &Context) -> Vec<ChartSubject> {
     // Only load balancers and pools know how many droplets they had.
     let has_count = cluster.group.as_ref().is_none_or(|group| group.balancer.is_some() || group.pool().is_some());
     let mut decisive: Vec<Metric> = cluster.policy.metrics().collect();
-    decisive.sort_by_key(|metric| *metric != Metric::Cpu);
+    decisive.stable_sort_by_key(|metric| *metric != Metric::Cpu);
     let problems = cluster.findings.iter().filter_map(|finding| finding.kind.metric());
     let needed = decisive.into_iter().chain(problems).map(ChartSubject::Metric);
     let needed =
@@ -55,7 +56,7 @@ pub fn draw_story(frame: &mut Frame, area: Rect, context: &Context) {
     let first = if has_two_rows { FIRST_ROW.min(columns) } else { 0 };
     subjects.truncate(first + columns);
     let traffic = ChartSubject::traffic(context);
-    subjects.sort_by_key(|it| {
+    subjects.stable_sort_by_key(|it| {
         (Some(*it) != traffic, *it != ChartSubject::Droplets, *it != ChartSubject::Metric(Metric::Cpu))
     });
     let lower = if has_two_rows { (area.height * 4 / 9).max(MIN_HEIGHT) } else { area.height };

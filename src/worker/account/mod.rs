@@ -24,6 +24,7 @@ use crate::cloud::{CloudError, DynCloud};
 use crate::cluster::{DropletId, Group, GroupId, PoolEvent, Resources, Timing};
 use crate::findings::{Level, watched_findings};
 use crate::observe::{Allowance, Gap, MetricResponses, WatchedMetrics, listing_requests};
+use crate::sort::Sort;
 
 /// How often the task checks what is due. It also is the shortest time between two batches, so that scrolling costs little.
 const TICK: Duration = Duration::from_secs(1);
@@ -265,7 +266,7 @@ impl AccountTask {
             |at, level, text| event::record(cluster, at, EventKind::Finding { level, droplet: None, text });
         match history {
             Ok(mut history) => {
-                history.sort();
+                history.stable_sort();
                 for event in history.iter().filter(|event| memory.pool_history.binary_search(event).is_err()) {
                     report(event.at, if event.has_failed { Level::Error } else { Level::Info }, event.to_string());
                 }

@@ -4,6 +4,7 @@ use ratatui::text::Line;
 
 use crate::cluster::Member;
 use crate::live::{Gauge, LiveSample};
+use crate::sort::Sort;
 use crate::tui::Theme;
 use crate::tui::format::UNKNOWN;
 use crate::tui::view::Context;
@@ -40,7 +41,7 @@ pub fn facts(theme: &Theme, sample: &LiveSample) -> Vec<Line<'static>> {
         fact(theme, "Network", list(sample, &[(Gauge::Inbound, "in"), (Gauge::Connections, "connections")])),
     ];
     let mut disks: Vec<_> = sample.disks.iter().collect();
-    disks.sort_by(|a, b| b.is_read_only.cmp(&a.is_read_only).then(b.percent().total_cmp(&a.percent())));
+    disks.stable_sort_by(|a, b| b.is_read_only.cmp(&a.is_read_only).then(b.percent().total_cmp(&a.percent())));
     lines.extend(disks.iter().take(MAX_DISKS).map(|disk| fact(theme, "Disk", disk.summary())));
     lines
 }

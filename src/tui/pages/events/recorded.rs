@@ -9,6 +9,7 @@ use crate::cluster::DropletId;
 use crate::findings::Level;
 use crate::recording::{LastWords, RecordedEvent};
 use crate::scaling::OperationKind;
+use crate::sort::Sort;
 use crate::tui::view::Context;
 use crate::tui::widgets::sample_near;
 use crate::worker::{Event, EventKind};
@@ -31,13 +32,13 @@ pub fn all_events<'a>(context: &'a Context) -> Vec<Cow<'a, Event>> {
     };
     let mut recorded: Vec<RecordedEvent> =
         replay.events.iter().cloned().chain(replay.last_words.iter().map(as_event)).collect();
-    recorded.sort_by_key(|event| event.at);
+    recorded.stable_sort_by_key(|event| event.at);
     let seconds = recorded.chunk_by(|a, b| a.at == b.at);
     let recorded =
         seconds.flat_map(|events| events.iter().enumerate().filter_map(|(place, event)| restore(event, place)));
     let own = context.cluster.all_events().filter(|event| !is_repeated(event));
     let mut all: Vec<Cow<Event>> = own.chain(recorded.rev().map(Cow::Owned)).collect();
-    all.sort_by_key(|event| Reverse(event.at.as_second()));
+    all.stable_sort_by_key(|event| Reverse(event.at.as_second()));
     all
 }
 

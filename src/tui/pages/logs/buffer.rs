@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::cluster::DropletId;
 use crate::logs::{LogLine, LogOrigin, Severity};
+use crate::sort::Sort;
 use crate::text::contains_ignoring_case;
 
 /// The most lines that are kept. As many can wait during a pause.
@@ -83,7 +84,7 @@ impl LogBuffer {
                 usize::from(*matches && line.severity == Severity::Error);
         }
         let mut counts: Vec<_> = counts.into_values().collect();
-        counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        counts.stable_sort_by_key(|(_, count)| std::cmp::Reverse(*count));
         counts
     }
 }

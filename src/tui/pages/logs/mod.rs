@@ -21,6 +21,7 @@ use serde_json::json;
 use crate::cluster::{DropletId, Member, plural};
 use crate::keymap::KeyAction;
 use crate::logs::{LogBatch, LogEnd, LogLine, LogQuery};
+use crate::sort::Sort;
 use crate::tui::export::Records;
 use crate::tui::format::date;
 use crate::tui::log_feed::LogRequest;
@@ -121,7 +122,7 @@ impl LogsPage {
         let errors =
             |member: &Member| counts.iter().find(|(origin, _)| origin.id == member.droplet.id).map(|(_, count)| *count);
         let mut members: Vec<&Member> = context.cluster.observation.iter().flat_map(|seen| &seen.members).collect();
-        members.sort_by_cached_key(|member| std::cmp::Reverse(errors(member)));
+        members.stable_sort_by_key(|member| std::cmp::Reverse(errors(member)));
         let entry = |label: &str, errors: Option<usize>, droplet| {
             let detail = errors.map_or_else(String::new, |count| plural(count, "error"));
             ListEntry::new(label, detail, move || vec![Effect::ShowLogs(LogScope { droplet, ..scope })])

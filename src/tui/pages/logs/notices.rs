@@ -9,6 +9,7 @@ use ratatui::text::{Line, Span};
 use crate::cluster::short_list;
 use crate::findings::Level;
 use crate::logs::{LogNotice, LogOrigin, MAX_DROPLETS};
+use crate::sort::Sort;
 use crate::tui::Theme;
 
 /// Removed droplets would add up while the page is open for days.
@@ -51,7 +52,7 @@ impl Notices {
                 None => groups.push((notice.clone(), vec![&origin.name])),
             }
         }
-        groups.sort_by_key(|(notice, _)| Reverse(level(notice)));
+        groups.stable_sort_by_key(|(notice, _)| Reverse(level(notice)));
         let all = MAX_DROPLETS + self.left_out;
         let limit =
             (self.left_out > 0).then(|| (Level::Info, format!("{MAX_DROPLETS} of {all} droplets, the sickest first")));

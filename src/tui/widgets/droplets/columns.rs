@@ -3,6 +3,7 @@
 use super::DropletTable;
 use crate::cluster::{Metric, Scope, Unit, dollars};
 use crate::column::Column;
+use crate::sort::Sort;
 
 /// The space between two columns.
 pub(super) const SPACING: u16 = 2;
@@ -118,7 +119,7 @@ impl DropletTable<'_> {
             _ => 3,
         };
         let mut metrics: Vec<Metric> = Metric::ALL.into_iter().filter(is_shown).collect();
-        metrics.sort_by_key(|metric| (!decisive.contains(metric), *metric != Metric::Cpu));
+        metrics.stable_sort_by_key(|metric| (!decisive.contains(metric), *metric != Metric::Cpu));
         metrics.truncate(room);
         metrics.extend((has_all && room > 1).then_some(Metric::Disk));
         metrics

@@ -7,6 +7,7 @@ use super::{busiest_program, public_address, version};
 use crate::cluster::{Member, Outliers};
 use crate::column::Column;
 use crate::findings::Level;
+use crate::sort::Sort;
 use crate::text::contains_ignoring_case;
 use crate::tui::status::Status;
 use crate::tui::view::Context;
@@ -35,7 +36,7 @@ pub(super) fn sort<'a>(
 ) -> Vec<&'a Member> {
     let key = |member| SortKey::new(member, column, context, outliers);
     let mut keyed: Vec<(SortKey, &Member)> = members.into_iter().map(|member| (key(member), member)).collect();
-    keyed.sort_by(|(a, _), (b, _)| a.compare(b, context.settings.is_reversed));
+    keyed.stable_sort_by(|(a, _), (b, _)| a.compare(b, context.settings.is_reversed));
     keyed.into_iter().map(|(_, member)| member).collect()
 }
 
