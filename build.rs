@@ -22,13 +22,13 @@ fn main() {
     let detail = if optimised { read_commit() } else { Some("debug build".to_owned()) };
     let suffix = detail.map(|detail| format!(" ({detail})")).unwrap_or_default();
     println!("cargo::rustc-env=DROPSCALE_VERSION={}{suffix}", env!("CARGO_PKG_VERSION"));
-    // Only builds with dev-dependencies have this feature.
-    if env::var_os("CARGO_FEATURE_FIXTURES").is_some() {
-        find_servers();
+    // A script cannot tell whether tests are built. Programs that use the library have none of them.
+    if option_env!("CARGO_PRIMARY_PACKAGE").is_some() {
+        find_servers(optimised);
     }
 }
 
-fn find_servers() {
+fn find_servers(optimised: bool) {
     let mut missing = Vec::new();
     for (cfg, programs) in SERVERS {
         println!("cargo::rustc-check-cfg=cfg({cfg})");
@@ -38,7 +38,7 @@ fn find_servers() {
             println!("cargo::rustc-cfg={cfg}");
         }
     }
-    if missing.is_empty() {
+    if missing.is_empty() || optimised {
         return;
     }
     // Look again after a package was installed. `PATH` is not watched: an editor and a shell would rebuild the crate in turns.

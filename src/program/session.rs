@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use tokio::runtime::Runtime;
 
 use super::cluster_flags::ClusterFlags;
@@ -214,6 +215,8 @@ pub fn random_nonces() -> Nonces {
 
 /// Runs a future on a new single-threaded runtime.
 pub fn block_on<T>(future: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    // Otherwise the runtime's loop is compiled for each command.
+    let future: LocalBoxFuture<'_, _> = Box::pin(future);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime =
         runtime.map_err(|error| Failure::new(Exit::Failed, format!("cannot start the async runtime: {error}")))?;

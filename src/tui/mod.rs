@@ -10,7 +10,6 @@ mod command;
 mod demo;
 mod event_loop;
 mod export;
-#[cfg(any(test, feature = "fixtures"))]
 #[doc(hidden)]
 pub mod fixtures;
 mod format;

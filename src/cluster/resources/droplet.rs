@@ -170,7 +170,7 @@ impl Role {
 #[cfg(test)]
 impl Droplet {
     /// An active droplet of a cluster tagged `web`, for tests.
-    #[cfg(any(test, feature = "fixtures"))]
+    #[doc(hidden)]
     #[must_use]
     pub fn example(id: u64, name: &str) -> Self {
         Self {

@@ -96,7 +96,7 @@ pub struct LoadBalancer {
 
 impl LoadBalancer {
     /// An active load balancer without droplets, for tests.
-    #[cfg(any(test, feature = "fixtures"))]
+    #[doc(hidden)]
     #[must_use]
     pub fn example(membership: Membership) -> Self {
         Self {
