@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::simulated_api::scenario;
+use crate::shared::scenario;
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -1,6 +1,3 @@
-//! An account without a configuration: its page, its groups, the commands that look at them, and leaving.
+//! The page and the groups of an account without a configuration.
 
-mod commands;
-mod contents;
 mod page;
-mod undo;

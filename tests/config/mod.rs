@@ -1,7 +1,5 @@
 //! The configuration: files, environment variables, flags, and their precedence.
 
-mod token;
-
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -1,11 +1,9 @@
-//! Clusters without a load balancer. This file has a cluster in virtual time, and `real` uses Redis and Prometheus.
+//! Clusters without a load balancer. This file has what the tests share.
 
-pub mod commands;
 mod drain;
 mod frozen;
 mod health;
 mod metrics;
-mod real;
 mod reboot;
 mod release;
 mod service;
@@ -21,16 +19,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::release::driver::{MINUTE, cluster};
 use crate::scaling::bench::Bench;
+pub use crate::shared::workers_configuration as configuration;
 use crate::torture::run::workers::{Queue, Workers, use_workers};
 
 pub const BACKLOG: &str = "metrics.backlog = { command = 'count', per_droplet = 8 }";
-
-/// A configuration with these settings.
-pub fn configuration(settings: &str) -> String {
-    format!(
-        "[clusters.jobs]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = false\n{settings}\n"
-    )
-}
 
 /// Workers whose jobs take three hours, with as many jobs as the droplets need.
 pub fn workers(clones: u32, settings: &str) -> Bench {

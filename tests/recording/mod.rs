@@ -1,7 +1,6 @@
 //! The recording: what it keeps, what it survives, and its limits.
 
 pub mod cluster;
-mod real;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -1,19 +1,14 @@
-//! Releases: through the program over HTTP, and through the driver in virtual time.
+//! Releases, through the driver.
 
 mod base;
 mod cases;
-mod command;
 pub mod driver;
 mod faults;
 mod going_back;
-mod haproxy;
 pub mod large;
-mod late;
-mod real_requests;
 mod renewal;
 mod requests;
 mod rolling;
-mod site;
 mod survival;
 mod unread;
 mod verdict;

@@ -6,10 +6,8 @@ use dropscale::scaling::Change;
 use tokio::time::{sleep, timeout};
 
 use super::driver::{MINUTE, OLD, cluster};
-use crate::commands::run;
 use crate::jobs::workers;
 use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP};
-use crate::simulated_api::Api;
 
 const RENEW: &str = "web-snapshot --renew";
 
@@ -82,17 +80,4 @@ async fn one_that_7f3c787_began_replaces_the_clones_and_leaves_no_extra_one() {
         assert!(ids(&bench).is_disjoint(&before) && !is_running(&bench), "{state}");
         assert_eq!((bench.names().len(), bench.creates()), (2, 2), "{state}");
     }
-}
-
-#[test]
-fn the_dry_run_has_its_plan_whether_or_not_there_is_something_to_do() {
-    let api = Api::new(1, 0.1);
-    for (line, text) in
-        [("deploy snap", "`dropscale deploy --renew`"), ("deploy --renew", "Renew the clones of cluster web")]
-    {
-        let (code, document, _) = run(&api.url, &format!("{line} --dry-run").split(' ').collect::<Vec<_>>());
-        assert_eq!((code, &document["dryRun"]), (0, &true.into()), "{document}");
-        assert!(document["plan"]["text"].as_str().unwrap().contains(text), "{document}");
-    }
-    assert!(api.is_unchanged());
 }

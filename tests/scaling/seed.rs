@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::cloud::digitalocean::{Client, ClientOptions};
 use dropscale::cluster::{ClusterSpec, Health, Marker, Metric, Observation, Problem};
 use dropscale::findings::{FindingKind, findings};
 use dropscale::observe::{MetricSelection, Observer};
@@ -14,7 +13,6 @@ use dropscale::simulator::{ApiError, ApiFault, Scenario, SimulatedCloud};
 use jiff::Timestamp;
 
 use super::bench::{Bench, EPOCH, automatic};
-use crate::simulated_api::Api;
 
 const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\", load_smoothing = \"5s\" }\nhistory = \"10m\"";
 
@@ -95,33 +93,6 @@ async fn fault_21_reading_the_cluster_changes_nothing() {
 }
 
 /// Reads pages over HTTP. What the cluster needs is on the last page, then on the first.
-#[tokio::test]
-async fn fault_26_droplets_on_all_pages_are_found() {
-    let scenario = Scenario::named("pages").unwrap();
-    let api = Api::of(&scenario);
-    let client = Client::new(ClientOptions::new(api.url.parse().unwrap(), "simulated".into())).unwrap();
-    let cloud = Arc::new(client);
-    let bench = Bench::new("");
-    for (snapshot, balancer) in [("web-snapshot", "web-lb"), ("other-snapshot-001", "other-lb-001")] {
-        let spec =
-            ClusterSpec { snapshot: snapshot.to_owned(), load_balancer: balancer.to_owned(), ..(*bench.spec).clone() };
-        let wanted = MetricSelection::default();
-        let observation = Observer::new(Arc::clone(&cloud), Arc::new(spec), wanted).read().await.unwrap();
-        assert_eq!(
-            observation.snapshot.as_ref().map(|s| s.name.as_str()),
-            Some(snapshot),
-            "{:?}",
-            observation.problems
-        );
-        assert_eq!(
-            observation.load_balancer.as_ref().map(|lb| lb.name.as_str()),
-            Some(balancer),
-            "{:?}",
-            observation.problems
-        );
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn fault_28_the_newest_of_two_snapshots_with_the_same_name_is_used() {
     let bench = Bench::new("cluster = { snapshot = \"other-snapshot-001\" }\nothers = { snapshots = 1 }");

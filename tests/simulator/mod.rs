@@ -1,9 +1,4 @@
-//! The simulation over HTTP, and that it behaves the same in memory.
+//! The simulation in memory.
 
-mod faults;
-mod gate;
 mod lag;
 mod past;
-mod resources;
-mod same_world;
-mod server;

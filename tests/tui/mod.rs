@@ -1,4 +1,3 @@
-//! The interface: `screen` without a terminal, and `terminal` in a real one.
+//! The interface without a terminal.
 
 pub mod screen;
-pub mod terminal;

@@ -145,7 +145,7 @@ impl Stage {
     fn changes(&self) -> Vec<String> {
         let requests =
             |world: &mut World| world.log().iter().map(|call| format!("{} {}", call.method, call.path)).collect();
-        crate::simulated_api::changes(self.world.with(requests))
+        crate::shared::changes(self.world.with(requests))
     }
 
     fn refreshes(&self) -> usize {

@@ -3,6 +3,7 @@
 pub mod calls;
 mod failures;
 mod limits;
+mod pages;
 mod requests;
 mod responses;
 pub mod server;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::fleet::Fleet;
 
-const PROBE: &str = include_str!("../../assets/probe.sh");
+const PROBE: &str = include_str!("../../../assets/probe.sh");
 
 /// Returns the only droplet, read with a key that runs this probe.
 fn read_with(probe: &str, fleet: &Fleet) -> Value {
@@ -22,7 +22,7 @@ fn read_with(probe: &str, fleet: &Fleet) -> Value {
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn the_probe_of_the_released_version_keeps_working() {
-    let droplet = read_with(include_str!("../released/4f3f7fc/probe.sh"), &Fleet::start(0));
+    let droplet = read_with(include_str!("../../released/4f3f7fc/probe.sh"), &Fleet::start(0));
     assert!(droplet["programs"][0]["memory_bytes"].is_number() && droplet["connections"].is_number(), "{droplet:#}");
     assert_eq!(droplet["disks"][0]["is_read_only"], false);
 }
@@ -79,7 +79,7 @@ fn pages_that_processes_share_count_once() {
         let (before, after) = output.split_once(" twelve-forks\n").unwrap();
         (before.rsplit(' ').nth(2).unwrap().parse::<u32>().unwrap(), after.starts_with("exact\n"))
     };
-    let ((kib, is_exact), (repeated_kib, _)) = (read(PROBE), read(include_str!("../released/4f3f7fc/probe.sh")));
+    let ((kib, is_exact), (repeated_kib, _)) = (read(PROBE), read(include_str!("../../released/4f3f7fc/probe.sh")));
     drop(forks.stdin.take());
     forks.wait().unwrap();
     assert!(is_exact && kib > 7_000 && kib * 8 < repeated_kib, "{kib} of {repeated_kib}");

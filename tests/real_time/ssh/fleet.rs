@@ -159,8 +159,8 @@ impl Fleet {
 
     /// Puts these options before the key. The scripts that they name in `/usr/local/bin` are installed elsewhere.
     pub fn restrict_key(&self, name: &str, options: &str) {
-        self.write("dropscale-probe", include_str!("../../assets/probe.sh"));
-        self.write("dropscale-dispatch", include_str!("../../assets/dispatch.sh"));
+        self.write("dropscale-probe", include_str!("../../../assets/probe.sh"));
+        self.write("dropscale-dispatch", include_str!("../../../assets/dispatch.sh"));
         let options = options.replace("/usr/local/bin/", self.path("").to_str().unwrap());
         self.write(&format!("{name}/keys"), &(options + &fs::read_to_string(self.path("key.pub")).unwrap()));
     }

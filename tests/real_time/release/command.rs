@@ -106,8 +106,8 @@ fn a_snapshot_that_is_being_taken_is_waited_for_and_not_released() {
 
 #[test]
 fn the_scope_for_snapshots_is_named() {
-    let listed = include_str!("../../docs/setup.md").split("```text").nth(1).unwrap().split("```").next().unwrap();
-    assert!(include_str!("../../docs/setup.md").contains("`image:create`"));
+    let listed = include_str!("../../../docs/setup.md").split("```text").nth(1).unwrap().split("```").next().unwrap();
+    assert!(include_str!("../../../docs/setup.md").contains("`image:create`"));
     let mut account = scenario(1, 0.4);
     account.account.scopes = Some(listed.split_whitespace().map(str::to_owned).collect());
     let site = Site::of(account, "");
@@ -150,4 +150,18 @@ fn what_terraform_undoes_is_reported_and_put_back() {
     }
     assert_eq!(site.api.members(), ["base", "web002", "web001"]);
     assert!(!site.run("status", 0).text.contains("lost"));
+}
+
+#[test]
+fn the_dry_run_has_its_plan_whether_or_not_there_is_something_to_do() {
+    let api = crate::simulated_api::Api::new(1, 0.1);
+    for (line, text) in
+        [("deploy snap", "`dropscale deploy --renew`"), ("deploy --renew", "Renew the clones of cluster web")]
+    {
+        let (code, document, _) =
+            crate::commands::run(&api.url, &format!("{line} --dry-run").split(' ').collect::<Vec<_>>());
+        assert_eq!((code, &document["dryRun"]), (0, &true.into()), "{document}");
+        assert!(document["plan"]["text"].as_str().unwrap().contains(text), "{document}");
+    }
+    assert!(api.is_unchanged());
 }

@@ -13,11 +13,11 @@ pub const RELEASED_PROBE: &str =
     r#"restrict,command="echo dropscale-ready; exec /bin/sh /usr/local/bin/dropscale-probe" "#;
 
 pub fn key_options() -> &'static str {
-    include_str!("../../docs/hooks.md").lines().find_map(|line| line.strip_suffix("ssh-ed25519 AAAA…")).unwrap()
+    include_str!("../../../docs/hooks.md").lines().find_map(|line| line.strip_suffix("ssh-ed25519 AAAA…")).unwrap()
 }
 
 fn hook(name: &str) -> &'static str {
-    include_str!("../../docs/workers.md").lines().find(|line| line.starts_with(&format!("clone.{name} = "))).unwrap()
+    include_str!("../../../docs/workers.md").lines().find(|line| line.starts_with(&format!("clone.{name} = "))).unwrap()
 }
 
 /// A worker whose key has these options, and whose `systemctl stop` runs this script. Its host key is still unknown.

@@ -178,7 +178,7 @@ fn the_query_of_the_manual_is_unknown_while_one_exporter_is_down() {
     let link = path("link.sock");
     std::os::unix::fs::symlink(path("redis.sock"), &link).unwrap();
     let targets = format!("targets: ['127.0.0.1:{}', ", export(link.clone()));
-    let query = include_str!("../../docs/own-metrics.md").lines().find(|line| line.starts_with("sum(jobs")).unwrap();
+    let query = include_str!("../../../docs/own-metrics.md").lines().find(|line| line.starts_with("sum(jobs")).unwrap();
     for (file, old, new) in [("prometheus.yml", "targets: [", &*targets), ("config.toml", "sum(jobs)", query)] {
         fs::write(path(file), fs::read_to_string(path(file)).unwrap().replace(old, new)).unwrap();
     }

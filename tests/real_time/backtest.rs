@@ -1,0 +1,100 @@
+//! The command `backtest`, with files and with the simulated API.
+
+use std::path::Path;
+use std::process::Command;
+
+use dropscale::simulator::Scenario;
+use serde_json::Value;
+
+use crate::simulated_api::Api;
+
+fn program(home: &Path, api: Option<&str>, arguments: &[&str]) -> (i32, String, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
+    command.env_clear().env("HOME", home).arg("backtest").args(arguments);
+    if let Some(api) = api {
+        let names = ["API_TOKEN", "BASE_DROPLET", "SNAPSHOT", "CLUSTER_TAG", "CLONE_PREFIX", "LOAD_BALANCER"];
+        command.envs(names.into_iter().zip(["dop_v1_0123456789abcdef", "base", "snap", "web", "web", "lb"]));
+        command.env("DIGITALOCEAN_API_URL", api);
+    }
+    let output = command.output().unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
+}
+
+/// Three droplets with a week of daily waves in the metrics.
+fn with_history() -> Scenario {
+    let text = r#"
+        description = "a week of history"
+        cluster = { base = "base", snapshot = "snap", size = "s-1vcpu-2gb", clones = 2 }
+        load_balancer = { name = "lb", healthy_after = "0s" }
+        metrics = { past = "168h" }
+        limits = { hour = 0, minute = 0 }
+        workload = { base = 150.0, wave = { period = "24h", amplitude = 0.7 }, noise = 0.05 }
+    "#;
+    Scenario::parse(text, "test").unwrap()
+}
+
+#[test]
+fn the_clusters_own_history_is_replayed_with_few_requests_and_no_change() {
+    let api = Api::of(&with_history());
+    let home = tempfile::tempdir().unwrap();
+    let (code, out, err) = program(home.path(), Some(&api.url), &["--targets", "40,80"]);
+    assert_eq!((code, err.as_str()), (0, ""));
+    let document: Value = serde_json::from_str(&out).unwrap();
+    let number = |value: &Value| value.as_f64().unwrap();
+    let capacity = number(&document["capacity"]["requests_per_second"]);
+    assert!((80.0..120.0).contains(&capacity), "{capacity}");
+    let results = document["results"].as_array().unwrap();
+    assert!(number(&results[0]["outcome"]["droplet_hours"]) > number(&results[1]["outcome"]["droplet_hours"]));
+    assert!((number(&document["actual"]["droplet_hours"]) - 3.0 * 168.0).abs() < 5.0, "{}", document["actual"]);
+    assert!(api.is_unchanged());
+    assert!(api.requests().len() < 40, "{}", api.requests().len());
+
+    let (code, out, _) = program(home.path(), Some(&api.url), &["--output", "text", "--ascii"]);
+    assert_eq!(code, 0);
+    assert!(out.is_ascii() && out.lines().all(|line| line.len() <= 80), "{out}");
+}
+
+#[test]
+fn a_new_cluster_has_too_little_history() {
+    let api = Api::new(1, 0.25);
+    let home = tempfile::tempdir().unwrap();
+    let (code, _, err) = program(home.path(), Some(&api.url), &[]);
+    assert_eq!(code, 1);
+    assert!(err.contains("too short"), "{err}");
+}
+
+#[test]
+fn a_file_needs_neither_configuration_nor_token() {
+    let home = tempfile::tempdir().unwrap();
+    let file = home.path().join("requests.csv");
+    let lines: Vec<String> = (0..2000).map(|minute| format!("{},{}\n", minute * 60, 600 + minute % 700)).collect();
+    std::fs::write(&file, lines.concat()).unwrap();
+    let file = file.to_str().unwrap();
+    let (code, out, err) = program(home.path(), None, &["--trace", file, "--capacity", "5"]);
+    assert_eq!(code, 0, "{err}");
+    let document: Value = serde_json::from_str(&out).unwrap();
+    assert_eq!(document["price"], Value::Null);
+    assert!(document["results"].as_array().unwrap().iter().any(|row| row["is_configured"] == true), "{document}");
+
+    std::fs::write(file, "time,requests\n0,1\n60,x\n").unwrap();
+    let (code, _, err) = program(home.path(), None, &["--trace", file]);
+    assert_eq!(code, 2);
+    assert!(err.contains("requests.csv: line 3: \"x\" is not a number of requests"), "{err}");
+}
+
+#[test]
+fn an_ambiguous_file_is_refused_with_the_option_that_settles_it() {
+    let home = tempfile::tempdir().unwrap();
+    let file = home.path().join("requests.csv");
+    let rows: Vec<String> = (0..60).map(|minute| format!("2026-03-02 10:{minute:02},{}.5\n", 90 - minute)).collect();
+    std::fs::write(&file, format!("time,requests_total\n{}", rows.concat())).unwrap();
+    let file = file.to_str().unwrap();
+    let (code, _, err) = program(home.path(), None, &["--trace", file]);
+    assert_eq!(code, 2, "{err}");
+    assert!(err.contains("Use --unit second or --unit minute or --unit hour or --unit row"), "{err}");
+    let (code, _, err) =
+        program(home.path(), None, &["--trace", file, "--unit", "second", "--time-zone", "Europe/Berlin"]);
+    assert_eq!(code, 0, "{err}");
+    assert!(err.contains("requests.csv: 60 rows, one a minute, requests per second, 2 March 2026, UTC\n"), "{err}");
+}

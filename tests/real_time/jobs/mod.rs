@@ -1,0 +1,7 @@
+//! Clusters without a load balancer. `real` uses Redis and Prometheus.
+
+pub mod commands;
+mod metrics;
+mod real;
+
+pub use crate::shared::workers_configuration as configuration;

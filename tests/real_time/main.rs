@@ -1,0 +1,27 @@
+//! The tests on the real clock: the binary, sockets, terminals and servers. They mostly wait, so many run side by side.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
+
+mod account;
+mod backtest;
+mod cloud;
+mod commands;
+mod databases;
+mod doctor;
+mod jobs;
+mod journal;
+mod kill;
+mod recording;
+mod release;
+mod released;
+#[path = "../torture/run/recording.rs"]
+mod request_log;
+mod rewritten_api;
+mod service;
+#[path = "../shared.rs"]
+mod shared;
+mod simulated_api;
+mod simulator;
+mod ssh;
+mod token;
+mod tui;

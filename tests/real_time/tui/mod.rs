@@ -1,0 +1,3 @@
+//! The interface in a real terminal.
+
+pub mod terminal;
