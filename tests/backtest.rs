@@ -6,6 +6,7 @@ use dropscale::backtest::replay::{Droplets, replay, replayable};
 use dropscale::backtest::{ReplayOutcome, Traffic};
 use dropscale::cluster::{Metric, Price, Sample};
 use dropscale::policy::{ForecastMode, Policy, ScalingMode};
+use dropscale::simulator::Scenario;
 use jiff::Timestamp;
 
 const DROPLETS: Droplets = Droplets { capacity: 100.0, price: Some(Price { hourly: 0.017_86, monthly: 12.0 }) };

@@ -2,6 +2,10 @@
 
 use dropscale::simulator::Scenario;
 
+/// The configuration of the cluster in [`scenario`].
+pub const NAMES: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\n\
+                     load_balancer = 'lb'\nscale_up = { load = 90.0 }\n";
+
 /// A base droplet `base` and clones `web001`, `web002`, … with this load per vCPU on each. Droplets boot immediately.
 pub fn scenario(clones: u32, load: f64) -> Scenario {
     // A request per second is a load of 0.01; an idle droplet has 0.02.

@@ -1,16 +1,16 @@
 //! The command `backtest`, with files and with the simulated API.
 
 use std::path::Path;
-use std::process::Command;
 
 use dropscale::simulator::Scenario;
 use serde_json::Value;
 
+use crate::launcher;
 use crate::simulated_api::Api;
 
 fn program(home: &Path, api: Option<&str>, arguments: &[&str]) -> (i32, String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
-    command.env_clear().env("HOME", home).arg("backtest").args(arguments);
+    let mut command = launcher::dropscale(home);
+    command.arg("backtest").args(arguments);
     if let Some(api) = api {
         let names = ["API_TOKEN", "BASE_DROPLET", "SNAPSHOT", "CLUSTER_TAG", "CLONE_PREFIX", "LOAD_BALANCER"];
         command.envs(names.into_iter().zip(["dop_v1_0123456789abcdef", "base", "snap", "web", "web", "lb"]));

@@ -1,12 +1,13 @@
 //! `dropscale doctor` names exactly the fault of a broken cluster and its solution, and finds nothing in a sound one.
 
-use std::process::{Command, Output};
+use std::process::Output;
 use std::time::Duration;
 
 use dropscale::simulator::{Scenario, SharedWorld, World};
 use jiff::Timestamp;
 use serde_json::Value;
 
+use crate::launcher;
 use crate::simulated_api::{Api, ManualClock};
 
 const SOUND: &str = "max = 4\ntarget.cpu = 60";
@@ -43,9 +44,9 @@ fn run(api: &Api, cluster: &str, arguments: &[&str]) -> Output {
     let is_kept = |line: &&str| !changed.iter().any(|key| line.starts_with(&format!("{key} ")));
     let names: Vec<&str> = names.lines().filter(is_kept).collect();
     std::fs::write(&path, format!("[clusters.web]\n{}\n{cluster}\n", names.join("\n"))).unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
-    command.env_clear().env("HOME", home.path()).env("API_TOKEN", "simulated").env("DIGITALOCEAN_API_URL", &api.url);
-    command.env("PATH", crate::commands::offline_path()).arg("--config").arg(path).args(arguments).output().unwrap()
+    let mut command = launcher::dropscale(home.path());
+    command.env("API_TOKEN", "simulated").env("DIGITALOCEAN_API_URL", &api.url);
+    command.arg("--config").arg(path).args(arguments).output().unwrap()
 }
 
 /// Returns the exit code, and everything that the doctor reports.

@@ -3,10 +3,10 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use serde_json::Value;
 
+use crate::launcher;
 use crate::simulated_api::Api;
 
 const TOKEN: &str = "dop_v1_0123456789abcdef";
@@ -37,9 +37,9 @@ impl Desk {
 
     /// Runs the program. Returns its exit code, standard output and standard error.
     fn run(&self, api: &str, arguments: &[&str]) -> (i32, String, String) {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
+        let mut command = launcher::dropscale(self.home.path());
         let config = self.home.path().join("config.toml");
-        command.env_clear().env("HOME", self.home.path()).env("XDG_STATE_HOME", self.state());
+        command.env("XDG_STATE_HOME", self.state());
         command.env("USER", "ann").env("API_TOKEN", TOKEN).env("DIGITALOCEAN_API_URL", api);
         command.arg("--config").arg(config).args(arguments);
         let output = command.output().unwrap();

@@ -11,6 +11,7 @@ mod doctor;
 mod jobs;
 mod journal;
 mod kill;
+mod launcher;
 mod recording;
 mod release;
 mod released;

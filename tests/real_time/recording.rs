@@ -7,6 +7,7 @@ use std::{fs, thread};
 use dropscale::simulator::Flaw;
 use serde_json::Value;
 
+use crate::launcher;
 use crate::simulated_api::scenario;
 use crate::ssh::fleet::{Fleet, LATER};
 
@@ -105,7 +106,7 @@ fn the_settings_limit_the_days_and_the_size() {
     configure(&fleet, "max = 30", "max = 30\nrecord = true");
     let config = fs::read_to_string(fleet.path("config.toml")).unwrap();
     fleet.write("config.toml", &format!("recording_days = 2\nrecording_mb = 10\n{config}"));
-    let folder = fleet.path(".local/state/dropscale/recording/v1");
+    let folder = launcher::state_folder(&fleet.path("")).join("recording/v1");
     fs::create_dir_all(&folder).unwrap();
     let add = |age_hours: i64, bytes| {
         let path = folder.join(format!("{}-1-1-other.jsonl", jiff::Timestamp::now().as_second() / 3600 - age_hours));

@@ -11,6 +11,7 @@ use dropscale::tui::Theme;
 use serde_json::Value;
 
 use crate::commands::program;
+use crate::launcher;
 use crate::simulated_api::Api;
 
 const NAMES: [&str; 5] = [
@@ -95,7 +96,7 @@ fn check_command(line: &str, journal: &str) -> Option<String> {
 
 fn check_fields(command: &str, fields: &str, journal: &str) -> Option<String> {
     let home = tempfile::tempdir().unwrap();
-    let state = home.path().join(".local/state/dropscale");
+    let state = launcher::state_folder(home.path());
     fs::create_dir_all(&state).unwrap();
     fs::write(state.join("journal.jsonl"), journal).unwrap();
     let arguments: Vec<&str> = command.split(' ').skip(1).collect();

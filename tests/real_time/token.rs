@@ -68,7 +68,7 @@ fn token_sources_have_a_precedence() {
 #[test]
 fn a_rejected_token_is_only_replaced_by_one_of_the_same_context() {
     let home = tempfile::tempdir().unwrap();
-    let path = home.path().join(".config/doctl/config.yaml");
+    let path = crate::launcher::config_folder(home.path()).join("doctl/config.yaml");
     write(&path, DOCTL);
     let changed = DOCTL.replace("dop_v1_default", "dop_v1_renewed").replace("context: default", "context: work");
     // A second write would empty the file while the program reads it.

@@ -1,14 +1,13 @@
 //! Metrics that arrive late or cannot be read. Neither is the fault of a droplet or of its version.
 
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::time::Duration;
 
-use dropscale::cluster::{Health, Lock, Nonce};
+use dropscale::cluster::Health;
 use dropscale::scaling::{Change, RollingTask};
-use dropscale::simulator::{ApiError, ApiFault, Flaw};
+use dropscale::simulator::{ApiError, ApiFault};
 use dropscale::worker::ReleaseError;
 use futures::FutureExt;
-use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
 use super::driver::{MINUTE, OLD, cluster};

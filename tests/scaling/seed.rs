@@ -9,7 +9,7 @@ use dropscale::findings::{FindingKind, findings};
 use dropscale::observe::{MetricSelection, Observer};
 use dropscale::policy::{Policy, ScalingAction, decide};
 use dropscale::scaling::{Change, Outcome, delete_tags, expired_tags};
-use dropscale::simulator::{ApiError, ApiFault, Scenario, SimulatedCloud};
+use dropscale::simulator::{ApiError, ApiFault, SimulatedCloud};
 use jiff::Timestamp;
 
 use super::bench::{Bench, EPOCH, automatic};

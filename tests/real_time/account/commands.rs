@@ -3,10 +3,10 @@
 use std::process::Command;
 
 use dropscale::simulator::Scenario;
-use portable_pty::CommandBuilder;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::launcher;
 use crate::simulated_api::Api;
 use crate::ssh::fleet::Fleet;
 use crate::tui::terminal::pty::Pty;
@@ -27,9 +27,8 @@ impl Stranger {
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
-        command.env_clear().env("HOME", self.home.path()).env("DIGITALOCEAN_API_URL", &self.api.url).args(arguments);
-        command.env("PATH", crate::commands::offline_path());
+        let mut command = launcher::dropscale(self.home.path());
+        command.env("DIGITALOCEAN_API_URL", &self.api.url).args(arguments);
         command
     }
 
@@ -46,13 +45,7 @@ impl Stranger {
     }
 
     fn in_terminal(&self, arguments: &[&str]) -> Pty {
-        let mut builder = CommandBuilder::new(env!("CARGO_BIN_EXE_dropscale"));
-        builder.args(arguments);
-        builder.env_clear();
-        self.command(&[]).get_envs().for_each(|(name, value)| builder.env(name, value.unwrap()));
-        builder.env("DIGITALOCEAN_ACCESS_TOKEN", "secret");
-        builder.env("TERM", "xterm-256color");
-        Pty::start(builder, (120, 36))
+        Pty::run(self.command(arguments).env("DIGITALOCEAN_ACCESS_TOKEN", "secret"), (120, 36))
     }
 }
 

@@ -2,12 +2,12 @@
 
 use std::process::Command;
 
-use portable_pty::CommandBuilder;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::cloud::server::Server;
 use crate::commands::{program, run};
+use crate::launcher;
 use crate::rewritten_api::{items, remove, rewritten};
 use crate::simulated_api::Api;
 use crate::tui::terminal::pty::Pty;
@@ -26,8 +26,8 @@ impl OddAccount {
     }
 
     fn command(&self, arguments: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
-        command.env_clear().env("HOME", self.home.path()).env("DIGITALOCEAN_API_URL", &self.server.address);
+        let mut command = launcher::dropscale(self.home.path());
+        command.env("DIGITALOCEAN_API_URL", &self.server.address);
         command.env("DIGITALOCEAN_ACCESS_TOKEN", "secret").args(arguments.split_whitespace());
         command
     }
@@ -38,17 +38,12 @@ impl OddAccount {
     }
 
     fn page(&self) -> Pty {
-        in_terminal(&self.command(""))
+        in_terminal(&mut self.command(""))
     }
 }
 
-fn in_terminal(command: &Command) -> Pty {
-    let mut builder = CommandBuilder::new(command.get_program());
-    builder.env_clear();
-    command.get_envs().for_each(|(name, value)| builder.env(name, value.unwrap()));
-    builder.env("TERM", "xterm-256color");
-    builder.env("LANG", "C.UTF-8");
-    Pty::start(builder, (200, 36))
+fn in_terminal(command: &mut Command) -> Pty {
+    Pty::run(command.env("LANG", "C.UTF-8"), (200, 36))
 }
 
 const INIT: &str = "init --droplet base --yes --dry-run";
@@ -229,7 +224,7 @@ fn an_invoice_item_may_have_any_id() {
 #[test]
 fn the_page_names_its_team_and_a_context_that_is_not_used() {
     let account = OddAccount::new(|_, _| {});
-    let folder = account.home.path().join(".config/doctl");
+    let folder = launcher::config_folder(account.home.path()).join("doctl");
     std::fs::create_dir_all(&folder).unwrap();
     std::fs::write(folder.join("config.yaml"), "auth-contexts:\n  staging: other\n").unwrap();
     let warning = "using the token in DIGITALOCEAN_ACCESS_TOKEN, not that of the doctl context \"staging\"";

@@ -1,12 +1,10 @@
 //! `adopt`: the binary against a simulated cloud over HTTP, in which something else than dropscale created the clones.
 
-use std::process::Command;
-
 use dropscale::simulator::{ApiError, ApiFault, Scenario, World};
 use jiff::Timestamp;
-use portable_pty::CommandBuilder;
 use serde_json::{Value, json};
 
+use crate::launcher;
 use crate::simulated_api::Api;
 use crate::tui::terminal::pty;
 
@@ -39,19 +37,17 @@ impl Account {
     /// Runs `dropscale adopt` without a terminal. Returns its exit code and its document.
     fn adopt(&self, arguments: &[&str]) -> (i32, Value) {
         let home = tempfile::tempdir().unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
-        command.env_clear().env("HOME", home.path()).envs(self.variables()).arg("adopt").args(arguments);
+        let mut command = launcher::dropscale(home.path());
+        command.envs(self.variables()).arg("adopt").args(arguments);
         let output = command.output().unwrap();
         (output.status.code().unwrap(), serde_json::from_slice(&output.stdout).unwrap())
     }
 
     /// Runs `dropscale adopt` in a terminal and types an answer. Returns its exit code and what the terminal shows.
     fn adopt_in_terminal(&self, answer: &str) -> (u32, String) {
-        let mut command = CommandBuilder::new(env!("CARGO_BIN_EXE_dropscale"));
-        command.env_clear();
-        self.variables().iter().for_each(|(name, value)| command.env(name, value));
-        command.arg("adopt");
-        let mut terminal = pty::Pty::start(command, (120, 24));
+        let home = tempfile::tempdir().unwrap();
+        let mut terminal =
+            pty::Pty::run(launcher::dropscale(home.path()).envs(self.variables()).arg("adopt"), (120, 24));
         terminal.expect("[y/N]");
         terminal.keys(answer);
         (terminal.wait_for_end(), terminal.text())

@@ -11,6 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use crate::commands::{program, quick_config, run};
+use crate::launcher;
 use crate::simulated_api::Api;
 
 /// Returns what a shell offers for the last word.
@@ -68,7 +69,7 @@ fn status_is_refreshed_until_the_program_is_stopped() {
 fn the_history_can_be_followed() {
     let cloud = Api::new(1, 0.25);
     let home = tempfile::tempdir().unwrap();
-    let folder = home.path().join(".local/state/dropscale");
+    let folder = launcher::state_folder(home.path());
     fs::create_dir_all(&folder).unwrap();
     let mut journal = OpenOptions::new().append(true).create(true).open(folder.join("journal.jsonl")).unwrap();
     let mut record = |text: &str| {

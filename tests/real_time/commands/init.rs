@@ -11,6 +11,7 @@ use dropscale::config::parse_str;
 use dropscale::simulator::Scenario;
 use serde_json::{Value, json};
 
+use crate::launcher;
 use crate::simulated_api::Api;
 
 /// An account with one droplet that is ready at once, and these settings.
@@ -34,12 +35,12 @@ impl Home {
     }
 
     fn config(&self) -> PathBuf {
-        self.0.path().join(".config/dropscale/config.toml")
+        launcher::config_folder(self.0.path()).join("dropscale/config.toml")
     }
 
     fn command(&self, api: &Api, arguments: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
-        command.env_clear().env("HOME", self.0.path()).env("DIGITALOCEAN_API_URL", &api.url);
+        let mut command = launcher::dropscale(self.0.path());
+        command.env("DIGITALOCEAN_API_URL", &api.url);
         command.env("DIGITALOCEAN_ACCESS_TOKEN", "simulated").args(arguments);
         command
     }

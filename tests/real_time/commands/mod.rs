@@ -23,13 +23,15 @@ use dropscale::simulator::Scenario;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+use crate::launcher;
 use crate::simulated_api::{Api, scenario};
+use crate::tui::terminal::pty;
 
 const TOKEN: &str = "dop_v1_0123456789abcdef";
 
 /// The program with the variables of `scale.go`.
 pub fn program(home: &Path, api: &str, arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
+    let mut command = launcher::dropscale(home);
     let variables = [
         ("API_TOKEN", TOKEN),
         ("BASE_DROPLET", "base"),
@@ -39,13 +41,8 @@ pub fn program(home: &Path, api: &str, arguments: &[&str]) -> Command {
         ("LOAD_BALANCER", "lb"),
         ("DIGITALOCEAN_API_URL", api),
     ];
-    command.env_clear().env("HOME", home).env("PATH", offline_path()).envs(variables).args(arguments);
+    command.envs(variables).args(arguments);
     command
-}
-
-/// The `PATH` of this process, with an `ssh` that connects to nothing.
-pub fn offline_path() -> String {
-    format!("{}/tests/offline:{}", env!("CARGO_MANIFEST_DIR"), std::env::var("PATH").unwrap())
 }
 
 /// Runs the program. Checks that it never prints the token, and that standard output is one JSON document.
@@ -69,15 +66,9 @@ pub fn in_terminal(api: &str, arguments: &[&str], typed: &str) -> (u32, String) 
 }
 
 fn type_into(plain: &Command, typed: &str) -> (u32, String) {
-    use portable_pty::{CommandBuilder, PtySize, native_pty_system};
+    use portable_pty::{PtySize, native_pty_system};
     let pair = native_pty_system().openpty(PtySize { rows: 50, cols: 200, pixel_width: 0, pixel_height: 0 }).unwrap();
-    let mut command = CommandBuilder::new(plain.get_program());
-    command.env_clear();
-    for (name, value) in plain.get_envs() {
-        command.env(name, value.unwrap());
-    }
-    command.args(plain.get_args());
-    let mut child = pair.slave.spawn_command(command).unwrap();
+    let mut child = pair.slave.spawn_command(pty::builder(plain)).unwrap();
     drop(pair.slave);
     let mut reader = pair.master.try_clone_reader().unwrap();
     pair.master.take_writer().unwrap().write_all(typed.as_bytes()).unwrap();

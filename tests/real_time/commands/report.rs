@@ -1,12 +1,13 @@
 //! `dropscale doctor --report` says which assumptions about the API are true, and nothing about the account.
 
-use std::process::{Command, Output};
+use std::process::Output;
 use std::time::Duration;
 
 use dropscale::simulator::{ApiError, ApiFault, Scenario};
 use serde_json::{Value, json};
 
 use super::TOKEN;
+use crate::launcher;
 use crate::rewritten_api::{items, remove, rewritten};
 use crate::simulated_api::Api;
 
@@ -31,8 +32,8 @@ fn account() -> Scenario {
 
 /// Runs the program with nothing but a token.
 fn doctor(url: &str, folder: &std::path::Path, arguments: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
-    command.env_clear().env("HOME", folder).env("DIGITALOCEAN_API_URL", url).env("DIGITALOCEAN_ACCESS_TOKEN", TOKEN);
+    let mut command = launcher::dropscale(folder);
+    command.env("DIGITALOCEAN_API_URL", url).env("DIGITALOCEAN_ACCESS_TOKEN", TOKEN);
     command.current_dir(folder).args(["doctor", "--report"]).args(arguments).output().unwrap()
 }
 

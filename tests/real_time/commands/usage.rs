@@ -6,10 +6,12 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 
+use crate::launcher;
+
 /// Returns the program with an empty environment and this home folder.
 fn dropscale(home: &Path, arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
-    command.env_clear().env("HOME", home).args(arguments);
+    let mut command = launcher::dropscale(home);
+    command.args(arguments);
     command
 }
 
@@ -40,7 +42,7 @@ fn a_missing_configuration_is_reported_with_advice() {
 #[test]
 fn a_missing_token_is_reported_with_advice() {
     let home = tempfile::tempdir().unwrap();
-    let path = home.path().join(".config/dropscale/config.toml");
+    let path = launcher::config_folder(home.path()).join("dropscale/config.toml");
     let missing = |arguments: &[&str]| {
         let output = run(home.path(), arguments);
         assert_eq!(output.status.code(), Some(2));

@@ -13,14 +13,15 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::configuration;
+use crate::launcher;
 use crate::simulated_api::{Api, scenario};
 
 pub const QUICK: &str = "timing = { poll = '1s', metrics_step = '1s', lock_settle = '10ms', step_poll = '50ms' }";
 
 /// The program with the configuration in this folder.
 pub fn program(home: &Path, api: &Api, arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
-    command.env_clear().env("HOME", home).env("PATH", crate::commands::offline_path()).env("API_TOKEN", "dop_v1_0123");
+    let mut command = launcher::dropscale(home);
+    command.env("API_TOKEN", "dop_v1_0123");
     command.args(["--api-url", &api.url, "--config"]).arg(home.join("config.toml")).args(arguments);
     command
 }

@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use super::always::{self, Checks};
 use super::settled::{leftover_tags, unsettled_droplets};
 use super::setup::Setup;
+use crate::launcher;
 use crate::simulated_api::{Api, ManualClock};
 
 const START: i64 = 1_780_000_000;
@@ -250,17 +251,17 @@ impl<'a> Harness<'a> {
 #[derive(Debug, Clone, Copy)]
 pub enum Version {
     This,
-    /// The one in `DROPSCALE_TEST_EARLIER`, if that is set.
+    /// The last release.
     Earlier,
 }
 
 /// The program with this API address, the configuration in this folder, and no other settings.
 pub fn program(version: Version, home: &Path, url: &str) -> Command {
-    let earlier = std::env::var_os("DROPSCALE_TEST_EARLIER").filter(|_| matches!(version, Version::Earlier));
-    let mut program = Command::new(earlier.unwrap_or_else(|| env!("CARGO_BIN_EXE_dropscale").into()));
+    let mut program = match version {
+        Version::This => launcher::dropscale(home),
+        Version::Earlier => launcher::last_release(home),
+    };
     program
-        .env_clear()
-        .env("HOME", home)
         .env("DIGITALOCEAN_ACCESS_TOKEN", "simulated")
         .env("DIGITALOCEAN_API_URL", url)
         .arg("--config")

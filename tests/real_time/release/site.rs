@@ -2,17 +2,16 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
-use std::process::{Child, ChildStderr, Command, Stdio};
+use std::process::{Child, ChildStderr, Stdio};
 use std::time::Duration;
 
 use dropscale::simulator::{Flaw, Scenario};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::launcher;
+pub use crate::shared::NAMES;
 use crate::simulated_api::{Api, scenario};
-
-pub const NAMES: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\n\
-                     load_balancer = 'lb'\nscale_up = { load = 90.0 }\n";
 
 /// Makes a release of one clone take seconds.
 pub const TIMING: &str = "\n[clusters.web.timing]\npoll = '1s'\nmetrics_step = '1s'\nlock_settle = '50ms'\n\
@@ -63,14 +62,14 @@ impl Site {
 
     /// Appends to the configuration.
     pub fn configure(&self, text: &str) {
-        let path = self.home.path().join(".config/dropscale/config.toml");
+        let path = launcher::config_folder(self.home.path()).join("dropscale/config.toml");
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, fs::read_to_string(&path).unwrap_or_default() + text).unwrap();
     }
 
     pub fn start(&self, line: &str) -> Running {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
-        command.env_clear().env("HOME", self.home.path()).env("DIGITALOCEAN_API_URL", &self.api.url);
+        let mut command = launcher::dropscale(self.home.path());
+        command.env("DIGITALOCEAN_API_URL", &self.api.url);
         command.env("DIGITALOCEAN_ACCESS_TOKEN", "simulated").args(line.split(' '));
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         Running { messages: BufReader::new(child.stderr.take().unwrap()), child, read: String::new() }

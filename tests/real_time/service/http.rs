@@ -3,13 +3,13 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::Command;
 use std::sync::mpsc::{Sender, TryRecvError, channel};
 
 use dropscale::simulator::{ApiError, ApiFault};
 use serde_json::{Value, json};
 
 use super::{PATIENCE, SECRET, Service, TOKEN, cluster, write_private};
+use crate::launcher;
 use crate::simulated_api::Api;
 
 /// Sends a request, such as `GET /metrics`. Returns the status and the body.
@@ -237,8 +237,8 @@ fn other_machines_need_a_secret() {
     let config = home.path().join("config.toml");
     fs::write(&config, cluster("web", "web")).unwrap();
     let run = |arguments: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
-        command.env_clear().env("API_TOKEN", TOKEN).arg("--config").arg(&config).args(["auto", "--watch"]);
+        let mut command = launcher::dropscale(home.path());
+        command.env("API_TOKEN", TOKEN).arg("--config").arg(&config).args(["auto", "--watch"]);
         let output = command.args(arguments).output().unwrap();
         (output.status.code(), String::from_utf8(output.stderr).unwrap())
     };

@@ -6,7 +6,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Read};
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::cloud::server::{Server, ok};
+use crate::launcher;
 use crate::simulated_api::{Api, scenario};
 
 const TOKEN: &str = "dop_v1_0123456789abcdef";
@@ -52,8 +53,8 @@ impl Service {
         fs::write(path("config.toml"), format!("api_url = '{}'\njournal = false\n{config}", api.url)).unwrap();
         let systemd = UnixDatagram::bind(path("notify")).unwrap();
         systemd.set_read_timeout(Some(PATIENCE)).unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_dropscale"));
-        command.env_clear().env("NOTIFY_SOCKET", path("notify")).args(["auto", "--watch", "--every", "1s"]);
+        let mut command = launcher::dropscale(home.path());
+        command.env("NOTIFY_SOCKET", path("notify")).args(["auto", "--watch", "--every", "1s"]);
         command.arg("--config").arg(path("config.toml")).arg("--token-file").arg(path("token")).args(arguments);
         if arguments.contains(&"--listen") {
             command.arg("--secret-file").arg(path("secret"));
@@ -375,13 +376,8 @@ fn an_invalid_configuration_shows_in_the_status_and_is_notified_until_it_is_corr
     service.wait_for("Started");
     let path = service.home.path().join("config.toml");
     let valid = fs::read_to_string(&path).unwrap();
-    let check = || {
-        Command::new(env!("CARGO_BIN_EXE_dropscale"))
-            .env_clear()
-            .args(["info", "--check", "--config"])
-            .arg(&path)
-            .output()
-    };
+    let check =
+        || launcher::dropscale(path.parent().unwrap()).args(["info", "--check", "--config"]).arg(&path).output();
     for (text, code, status) in [("bot = 'hunter2'", 2, "Invalid configuration, see the log. "), ("", 0, "")] {
         fs::write(&path, format!("{valid}{text}")).unwrap();
         assert_eq!(check().unwrap().status.code(), Some(code));

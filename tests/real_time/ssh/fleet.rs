@@ -12,7 +12,6 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use portable_pty::CommandBuilder;
 use tempfile::TempDir;
 
 use crate::commands::program;
@@ -211,13 +210,7 @@ impl Fleet {
     }
 
     pub fn in_terminal(&self, arguments: &[&str]) -> Pty {
-        let command = self.command(arguments);
-        let mut builder = CommandBuilder::new(command.get_program());
-        builder.args(command.get_args());
-        builder.env_clear();
-        builder.env("TERM", "xterm-256color");
-        command.get_envs().for_each(|(name, value)| builder.env(name, value.unwrap()));
-        Pty::start(builder, (120, 36))
+        Pty::run(&mut self.command(arguments), (120, 36))
     }
 }
 

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use dropscale::cluster::{Nonce, OperationTag};
 use dropscale::simulator::Scenario;
-use portable_pty::CommandBuilder;
 use rustix::process::Signal;
 use tempfile::TempDir;
 
 use super::pty::Pty;
+use crate::launcher;
 use crate::simulated_api::Api;
 
 /// Little traffic, and droplets that boot at once.
@@ -62,19 +62,16 @@ impl Cloud {
     }
 
     fn start_with(&self, arguments: &[&str]) -> Pty {
-        let mut command = CommandBuilder::new(env!("CARGO_BIN_EXE_dropscale"));
-        command.env_clear();
-        command.env("HOME", self.home.path());
+        let mut command = launcher::dropscale(self.home.path());
         command.env("PATH", format!("{}:/usr/bin:/bin", self.home.path().display()));
         command.env("XDG_STATE_HOME", self.home.path());
-        command.env("TERM", "xterm-256color");
         command.env("LANG", "C.UTF-8");
         command.env("DIGITALOCEAN_ACCESS_TOKEN", "simulated");
         command.env("DIGITALOCEAN_API_URL", &self.api.url);
         command.arg("--config");
         command.arg(self.home.path().join("config.toml"));
         command.args(arguments);
-        Pty::start(command, (120, 36))
+        Pty::run(&mut command, (120, 36))
     }
 
     /// Returns the journal.

@@ -1,8 +1,10 @@
 //! The demo, with its simulated cloud and worker.
 
-use portable_pty::CommandBuilder;
+use std::path::Path;
+use std::process::Command;
 
 use super::pty::Pty;
+use crate::launcher;
 
 /// Little traffic, and droplets that boot at once.
 const QUICK: &str = r#"
@@ -16,16 +18,15 @@ limits = { hour = 0, minute = 0 }
 workload = { base = 20.0 }
 "#;
 
-fn demo(arguments: &[&str]) -> CommandBuilder {
-    let mut command = CommandBuilder::new(env!("CARGO_BIN_EXE_dropscale"));
-    command.arg("demo");
-    command.args(arguments);
-    command.env("TERM", "xterm-256color");
+fn demo(arguments: &[&str]) -> Command {
+    // The demo needs no home folder.
+    let mut command = launcher::dropscale(Path::new("/nonexistent"));
+    command.env("LANG", "C.UTF-8").arg("demo").args(arguments);
     command
 }
 
 fn start_with(arguments: &[&str]) -> Pty {
-    Pty::start(demo(arguments), (120, 36))
+    Pty::run(&mut demo(arguments), (120, 36))
 }
 
 fn start() -> Pty {
@@ -131,11 +132,7 @@ fn the_keys_of_a_configuration_are_used_and_shown() {
 
 #[test]
 fn the_plainest_terminal_gets_ascii_in_bold_and_reverse() {
-    let mut command = CommandBuilder::new(env!("CARGO_BIN_EXE_dropscale"));
-    command.args(["demo", "--ascii"]);
-    command.env("TERM", "xterm-256color");
-    command.env("NO_COLOR", "1");
-    let mut pty = Pty::start(command, (120, 36));
+    let mut pty = Pty::run(demo(&["--ascii"]).env("NO_COLOR", "1"), (120, 36));
     pty.expect("web001");
     pty.keys("u");
     pty.expect("Cancel");
@@ -177,7 +174,7 @@ fn start_night() -> (Pty, tempfile::TempDir) {
     let folder = tempfile::tempdir().unwrap();
     let mut command = demo(&["--scenario", "night"]);
     command.env("TMPDIR", folder.path());
-    (Pty::start(command, (120, 36)), folder)
+    (Pty::run(&mut command, (120, 36)), folder)
 }
 
 #[test]

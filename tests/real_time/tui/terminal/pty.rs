@@ -3,6 +3,7 @@
 use std::io::{Read, Write};
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
@@ -44,7 +45,24 @@ pub struct Pty {
     after: Option<String>,
 }
 
+/// Returns the same command for a pseudo-terminal. It inherits no variable.
+pub fn builder(command: &Command) -> CommandBuilder {
+    let mut builder = CommandBuilder::new(command.get_program());
+    builder.args(command.get_args());
+    builder.env_clear();
+    command
+        .get_envs()
+        .filter_map(|(name, value)| Some((name, value?)))
+        .for_each(|(name, value)| builder.env(name, value));
+    builder
+}
+
 impl Pty {
+    /// Starts a command of the launcher in a terminal with colours.
+    pub fn run(command: &mut Command, size: (u16, u16)) -> Self {
+        Self::start(builder(command.env("TERM", "xterm-256color")), size)
+    }
+
     /// Starts a program in a terminal of this size.
     pub fn start(command: CommandBuilder, (columns, rows): (u16, u16)) -> Self {
         let size = PtySize { rows, cols: columns, pixel_width: 0, pixel_height: 0 };

@@ -1,0 +1,36 @@
+//! The one place that starts the binary. It inherits no setting, and its `ssh` connects to nothing.
+
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// Returns the program with this home folder.
+pub fn dropscale(home: &Path) -> Command {
+    launch(env!("CARGO_BIN_EXE_dropscale").as_ref(), home)
+}
+
+/// Like [`dropscale`], for the last release.
+pub fn last_release(home: &Path) -> Command {
+    let path = std::env::var_os("DROPSCALE_TEST_EARLIER");
+    launch(
+        &path.expect("DROPSCALE_TEST_EARLIER must name a binary of the last release. `.ci/nightly long` builds it"),
+        home,
+    )
+}
+
+fn launch(binary: &OsStr, home: &Path) -> Command {
+    let path = format!("{}/tests/offline:{}", env!("CARGO_MANIFEST_DIR"), std::env::var("PATH").unwrap());
+    let mut command = Command::new(binary);
+    command.env_clear().env("HOME", home).env("PATH", path);
+    command
+}
+
+/// Returns the folder in which this system keeps the configurations of programs.
+pub fn config_folder(home: &Path) -> PathBuf {
+    home.join(if cfg!(target_os = "macos") { "Library/Application Support" } else { ".config" })
+}
+
+/// Returns the folder of the journal and the recording.
+pub fn state_folder(home: &Path) -> PathBuf {
+    home.join(if cfg!(target_os = "macos") { "Library/Application Support" } else { ".local/state" }).join("dropscale")
+}
