@@ -8,7 +8,7 @@ use tokio::task::JoinError;
 use super::{ClusterJob, ClusterTask};
 use crate::next::{Goal, Next, Obstacle, allows_next};
 use crate::policy::Refusal;
-use crate::scaling::{Change, Intent, Operation, OperationKind, OperationState, Order, Outcome};
+use crate::scaling::{Change, Intent, Operation, OperationKind, OperationState, Order, Outcome, Reporter};
 use crate::worker::{ClusterState, Evaluation, EventKind};
 
 impl ClusterTask<'_> {
@@ -46,8 +46,18 @@ impl ClusterTask<'_> {
 
     /// Runs what needs no lock. It does not become the last operation, whose droplets are looked after without autoscaling, too.
     fn run_beside(&mut self, order: Order) {
-        let running = self.runner.fork().run(order, Arc::new(|_| {}), self.shared.stopped.clone());
+        let running = self.run_order(order, Arc::new(|_| {}));
         self.jobs.spawn(async move { ClusterJob::RanBeside(Box::new(running.await)) });
+    }
+
+    /// Returns the work of an operation. It holds on to the published state, because a stop of the worker waits until nothing does.
+    fn run_order(&self, order: Order, report: Reporter) -> impl Future<Output = OperationState> + use<> {
+        let (runner, shared) = (self.runner.fork(), Arc::clone(&self.shared));
+        async move {
+            let operation = runner.run(order, report, shared.stopped.clone()).await;
+            drop(shared);
+            operation
+        }
     }
 
     fn recovery_before(&self, order: &Order) -> Option<Order> {
@@ -128,7 +138,7 @@ impl ClusterTask<'_> {
         if !order.kind().is_of_release() {
             self.log(EventKind::OperationStarted { kind: order.kind(), droplet, reason });
         }
-        let running = self.runner.fork().run(order, Arc::clone(&self.reporter), self.shared.stopped.clone());
+        let running = self.run_order(order, Arc::clone(&self.reporter));
         // Not one of `jobs`, so that it continues if this task crashes.
         self.operation = Some(tokio::spawn(running));
         self.schedule();
