@@ -1,6 +1,8 @@
 //! Ctrl-C, SIGTERM, and the SIGHUP of a lost connection. They end the program immediately, unless a command listens to them.
 //! Commands only listen while they may change something.
 
+use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::OptionFuture;
@@ -15,6 +17,14 @@ pub const ABANDONED: &str = "exited before the operation finished. Run `dropscal
 
 /// Whether any listener of this process has received a signal.
 static IS_STOPPING: AtomicBool = AtomicBool::new(false);
+
+/// Whether the program was started with SIGHUP ignored, as under `nohup`. Reading that takes `unsafe` or Linux's `/proc`. But a child
+/// inherits it, so a shell tries it on itself.
+static IS_HANGUP_IGNORED: LazyLock<bool> = LazyLock::new(|| {
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", "kill -HUP $$"]).env_clear().stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+    shell.status().is_ok_and(|status| status.success())
+});
 
 /// Returns true if a signal has asked the program to end.
 pub fn is_stopping() -> bool {
@@ -37,7 +47,7 @@ impl Signals {
         let failed = |error| Failure::new(Exit::Failed, format!("cannot listen to signals: {error}"));
         let listen = |kind| signal(kind).map_err(failed);
         let (interrupt, terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
-        let hangup = is_hangup_expected().then(|| listen(SignalKind::hangup())).transpose()?;
+        let hangup = (!*IS_HANGUP_IGNORED).then(|| listen(SignalKind::hangup())).transpose()?;
         Ok(Self { interrupt, terminate, hangup, was_received: false })
     }
 
@@ -73,11 +83,4 @@ impl Signals {
             () = two_signals => Err(Failure::new(Exit::Failed, ABANDONED)),
         }
     }
-}
-
-/// Returns false if SIGHUP is ignored, as under `nohup`. Only Linux reports that. On other systems, the signal keeps its effect.
-fn is_hangup_expected() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-    ignored.is_some_and(|ignored| ignored & 1 == 0)
 }
