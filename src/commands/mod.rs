@@ -64,13 +64,13 @@ pub use unlock::UnlockArgs;
 use crate::config::{Environment, Moment};
 use crate::program::cluster_flags::ClusterFlags;
 pub use crate::program::console::{Console, Style};
-use crate::program::diagnostics;
 pub use crate::program::exit::{Exit, Failure};
 use crate::program::lookup::{Opened, Sought};
 pub use crate::program::options::{ColorChoice, Global, Output, OutputFormat};
 use crate::program::session::{Session, block_on};
 use crate::program::settle::{change, settling};
 use crate::program::subject::Subject;
+use crate::program::{diagnostics, open_files};
 use crate::scaling::OperationKind;
 use crate::service;
 pub use crate::service::AutoArgs;
@@ -91,6 +91,7 @@ pub fn run_process() -> Exit {
 }
 
 fn run_with(cli: &Cli, later: &LaterArgs) -> Exit {
+    open_files::raise_limit();
     let environment = Environment::current();
     let mut console = Console::new(&cli.global, &environment);
     if matches!(&cli.command, Some(CliCommand::Auto(args)) if args.watch) {

@@ -10,6 +10,7 @@ pub mod exit;
 mod journald;
 pub mod json;
 pub mod lookup;
+pub mod open_files;
 pub mod options;
 mod printer;
 mod request_cache;
