@@ -19,10 +19,14 @@ const VARIABLES: [(&str, &str); 4] = [
     ("NO_COLOR", "Turns colours off."),
 ];
 
-const FILES: [(&str, &str); 3] = [
-    ("~/.config/dropscale/config.toml", "The configuration. `dropscale init --print` explains all settings."),
-    ("~/.local/state/dropscale/journal.jsonl", "The operations that `dropscale history` shows."),
-    ("~/.config/doctl/config.yaml", "The API tokens of doctl."),
+/// The folders of configurations and of state on this system.
+const FOLDERS: [&str; 2] =
+    if cfg!(target_os = "macos") { ["~/Library/Application Support"; 2] } else { ["~/.config", "~/.local/state"] };
+
+const FILES: [(&str, &str, &str); 3] = [
+    (FOLDERS[0], "dropscale/config.toml", "The configuration. `dropscale init --print` explains all settings."),
+    (FOLDERS[1], "dropscale/journal.jsonl", "The operations that `dropscale history` shows."),
+    (FOLDERS[0], "doctl/config.yaml", "The API tokens of doctl."),
 ];
 
 /// Prints the manual page.
@@ -61,8 +65,8 @@ pub fn run(console: Console) -> Result<Exit, Failure> {
         }
     }
     roff.control("SH", ["FILES"]);
-    for (path, meaning) in FILES {
-        definition(&mut roff, path, meaning);
+    for (folder, path, meaning) in FILES {
+        definition(&mut roff, &format!("{folder}/{path}"), meaning);
     }
     roff.to_writer(&mut page)?;
     console.print(&String::from_utf8_lossy(&page))?;
