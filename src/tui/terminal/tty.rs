@@ -9,8 +9,10 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use nix::sys::select::{FdSet, select};
+use nix::sys::time::{TimeVal, TimeValLike};
 use ratatui::layout::Size;
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::event::{PollFd, PollFlags, poll};
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 use rustix::stdio::{stdin, stdout};
@@ -139,7 +141,12 @@ impl Tty {
     /// Returns the input that arrives within this time. An error means that the terminal is gone.
     pub fn read(timeout: Duration) -> io::Result<Vec<u8>> {
         let (input, mut bytes) = (stdin(), [0; 1024]);
-        let ready = poll(&mut [PollFd::new(&input, PollFlags::IN)], Timespec::try_from(timeout).ok().as_ref());
+        let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+        let mut readable = FdSet::new();
+        readable.insert(input);
+        // On macOS, `poll` does not work with input from `/dev/tty`.
+        let ready = select(None, &mut readable, None, None, &mut TimeVal::milliseconds(i64::from(timeout_ms)));
+        let ready = ready.map_err(|error| Errno::from_raw_os_error(error as i32));
         match ready.and_then(|count| (count > 0).then(|| rustix::io::read(input, &mut bytes)).transpose()) {
             Ok(None) | Err(Errno::INTR | Errno::AGAIN) => Ok(Vec::new()),
             Ok(Some(0)) => Err(io::ErrorKind::UnexpectedEof.into()),
