@@ -143,3 +143,9 @@ fn every_line_that_is_commented_out_in_the_example_is_valid() {
     assert!(config.warnings.is_empty(), "{:?}", config.warnings);
     assert_eq!(config.cluster().policy.targets.len(), 6);
 }
+
+#[test]
+fn the_changelog_starts_with_this_version() {
+    let changelog = fs::read_to_string(project("CHANGELOG.md")).unwrap();
+    assert_eq!(changelog.lines().find_map(|line| line.strip_prefix("## ")), Some(env!("CARGO_PKG_VERSION")));
+}
