@@ -173,12 +173,14 @@ impl Living {
         drop(handle.commands.try_send(run(make(DropletId(id)))));
     }
 
+    /// Starts the worker as the service does.
     async fn watch(&mut self) {
-        let mut controller = self.controller(self.nonces());
-        loop {
-            auto(&mut controller).await;
-            sleep(self.actor.every).await;
-        }
+        let mut spec = self.run.plan.spec.clone();
+        spec.timing.poll = self.actor.every;
+        let cluster = ClusterSetup { spec: Arc::new(spec), policy: self.policy(), auto: true };
+        let setup = Setup { focus: None, range: Duration::ZERO, ..Setup::new(vec![cluster], self.nonces()) };
+        let _worker = start(self.cloud(), setup);
+        pending().await
     }
 
     async fn timer(&mut self) {
@@ -218,7 +220,7 @@ fn run(change: Change) -> Command {
     Command::Run { cluster: 0, operation: Operation::requested(change) }
 }
 
-/// Runs `auto` once.
+/// Runs `auto` once. Like the command, `act` starts a round and gives the decision to the driver.
 async fn auto(controller: &mut Controller<SimulatedCloud>) {
     if let Ok(evaluation) = controller.evaluate().await {
         controller.act(&evaluation, Arc::new(|_| {}), pending()).await;

@@ -84,6 +84,8 @@ pub struct Tally {
     pub rebooted: u64,
     /// Workers that a release removed without a successor, because it had no room.
     pub made_room: u64,
+    /// Clones that people took out and then removed, while no other droplet was healthy.
+    pub removed_last_healthy: u64,
     /// Requests for a version that ended with it in use.
     pub released: u64,
     /// Times that the advice for a blocked release was followed.
@@ -111,6 +113,7 @@ impl Tally {
             restarted: self.restarted + other.restarted,
             rebooted: self.rebooted + other.rebooted,
             made_room: self.made_room + other.made_room,
+            removed_last_healthy: self.removed_last_healthy + other.removed_last_healthy,
             released: self.released + other.released,
             freed: self.freed + other.freed,
             settled_after_s: self.settled_after_s.max(other.settled_after_s),

@@ -36,18 +36,27 @@ impl Checker {
         let kind = usize::try_from(call.caller / 1000).ok().and_then(|actor| self.kinds.get(actor));
         if matches!(kind, Some(ActorKind::Terminal)) && call.path.starts_with("/v2/tags/dropscale:draining:") {
             let is_taken_out = |id| before.get(&id).is_some_and(|was| !was.attached && !was.has_operation());
-            self.joined.retain(|id| !(is_taken_out(*id) && self.droplets.get(id).is_some_and(Seen::has_operation)));
+            let is_given_up = |id: &u64| is_taken_out(*id) && self.droplets.get(id).is_some_and(Seen::has_operation);
+            self.given_up.extend(self.joined.iter().copied().filter(is_given_up));
+            self.joined.retain(|id| !is_given_up(id));
         }
     }
 
     /// A clone that left the load balancer must serve again if the others fail before it is shut down. A drained worker cannot.
-    pub(super) fn check_shutdown(&self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) -> Option<String> {
+    pub(super) fn check_shutdown(
+        &mut self,
+        call: &Call,
+        before: &BTreeMap<u64, Seen>,
+        now: Timestamp,
+    ) -> Option<String> {
         // A droplet that a person has taken out stays out after its reboot.
         let is_out = |id: &u64| self.is_of_reboot(call) && !before.get(id).is_some_and(Seen::is_rebooting);
         let id = acts_on(call).filter(|id| !is_out(id))?;
         let is_working = before.get(&id).is_some_and(|d| d.answers && d.status == "active");
         let is_alone = !self.in_rotation(before).any(|d| d.answers);
-        (!self.has_jobs && is_working && is_alone && self.joined.contains(&id) && self.is_health_known(now))
+        let is_last_healthy = !self.has_jobs && is_working && is_alone && self.is_health_known(now);
+        self.tally.removed_last_healthy += u64::from(is_last_healthy && self.given_up.contains(&id));
+        (is_last_healthy && self.joined.contains(&id))
             .then(|| format!("droplet {id} is shut down although no other droplet is healthy"))
     }
 

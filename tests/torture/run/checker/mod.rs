@@ -59,6 +59,8 @@ pub struct Checker {
     unasked: BTreeSet<(u32, u64)>,
     /// The droplets that have been behind the load balancer, and must return to it if nothing else serves.
     joined: BTreeSet<u64>,
+    /// Those that need not, because people have taken them out and confirmed their removal.
+    given_up: BTreeSet<u64>,
     /// For each droplet, when it got the tag for the last check of a removal.
     checked: BTreeMap<u64, Timestamp>,
     /// Whether the droplets are workers, without a load balancer.
@@ -97,6 +99,7 @@ impl Checker {
             operating: BTreeMap::new(),
             unasked: BTreeSet::new(),
             joined: BTreeSet::new(),
+            given_up: BTreeSet::new(),
             checked: BTreeMap::new(),
             has_jobs: plan.has_jobs(),
             is_check_broken: false,
