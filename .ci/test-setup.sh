@@ -8,6 +8,3 @@ if [ -f /etc/debian_version ]; then
   fi
   export DROPSCALE_TEST_SERVERS=1
 fi
-
-# Many tests wait more than they work.
-export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((3 * $(getconf _NPROCESSORS_ONLN)))}

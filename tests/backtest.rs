@@ -9,6 +9,8 @@ use dropscale::policy::{ForecastMode, Policy, ScalingMode};
 use dropscale::simulator::Scenario;
 use jiff::Timestamp;
 
+use crate::sample::small_or_full;
+
 const DROPLETS: Droplets = Droplets { capacity: 100.0, price: Some(Price { hourly: 0.017_86, monthly: 12.0 }) };
 
 /// One sample every two minutes.
@@ -88,7 +90,7 @@ fn the_maximum_is_respected_and_named_as_the_cause() {
 #[test]
 fn a_forecast_learns_from_earlier_traffic() {
     let office_hours = |hour: f64| Some(if (9.0..17.0).contains(&(hour % 24.0)) { 900.0 } else { 150.0 });
-    let all = samples(17 * 24, office_hours);
+    let all = samples(small_or_full(15 * 24 + 10, 17 * 24), office_hours);
     let (earlier, last_days) = all.split_at(15 * 24 * 30);
     let [reactive, forecast] = [ForecastMode::Off, ForecastMode::Full].map(|mode| {
         let policy = replayable(&Policy { forecast: mode, ..policy(60.0) }).unwrap();
@@ -104,7 +106,7 @@ fn a_day_of_steady_traffic_with_noise_has_at_most_three_changes() {
     let random = std::cell::RefCell::new(fastrand::Rng::with_seed(7));
     // The sum of twelve uniform numbers is nearly normal.
     let noise = || (0..12).map(|_| random.borrow_mut().f64()).sum::<f64>() - 6.0;
-    let all = samples(11 * 24, |_| Some(900.0 * (1.0 + 0.03 * noise())));
+    let all = samples(small_or_full(10 * 24 + 6, 11 * 24), |_| Some(900.0 * (1.0 + 0.03 * noise())));
     let (earlier, last_days) = all.split_at(10 * 24 * 30);
     let policy = replayable(&Policy { forecast: ForecastMode::Full, ..policy(60.0) }).unwrap();
     let spec = Scenario::named("demo").unwrap().cluster_spec();

@@ -15,6 +15,7 @@ mod policy;
 mod recording;
 mod release;
 mod released;
+mod sample;
 mod scaling;
 mod sentences;
 mod setup;

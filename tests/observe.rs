@@ -69,6 +69,7 @@ impl Stage {
 const DAYS: Duration = Duration::from_secs(7 * 86_400);
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn readings_do_not_depend_on_the_fetched_history() {
     let stage = Stage::new();
     let mut short = stage.observer(Duration::from_secs(60));
@@ -156,6 +157,7 @@ async fn a_new_observer_knows_the_same_history_as_one_that_has_run_for_hours() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_forecast_gets_the_requests_of_two_weeks_and_a_new_observer_the_same() {
     let scenario = SCENARIO.replace("step = \"3s\"", "step = \"120s\"").replace("past = \"168h\"", "past = \"400h\"");
     let stage = Stage::with(&scenario);

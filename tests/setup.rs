@@ -8,6 +8,8 @@ use dropscale::setup::{Builder, Cluster, Configured, Inventory, SetupError, Wish
 use dropscale::simulator::{ApiError, ApiFault, Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
 use jiff::Timestamp;
 
+use crate::sample::{pairs, sample};
+
 const EPOCH: i64 = 1_780_000_000;
 
 /// Longer than setting up a cluster takes.
@@ -145,7 +147,7 @@ async fn an_interrupted_run_is_continued_without_creating_anything_twice() {
         account.set_up(power_off).await.unwrap().unwrap();
         let calls = account.world.with(|world| world.log().len());
         assert!(calls > 10);
-        for (number, fault) in (1..=calls as u64).flat_map(|number| faults().map(|fault| (number, fault))) {
+        for (number, fault) in sample(7, pairs(1..=calls as u64, faults())) {
             let account = Account::new();
             let injected = fault.clone();
             account.world.with(|world| {

@@ -5,6 +5,8 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use proptest::prelude::*;
 
+use crate::sample::small_or_full;
+
 fn read_with(text: &str, options: &TraceOptions) -> Result<Trace, TraceError> {
     trace::read(text.as_bytes(), options)
 }
@@ -280,6 +282,8 @@ fn options_settle_what_is_ambiguous() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(small_or_full(48, ProptestConfig::default().cases)))]
+
     #[test]
     fn any_format_gives_the_same_traffic(
         rows in proptest::collection::vec(0..5_000_000_u32, 3..40),

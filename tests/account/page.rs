@@ -187,6 +187,7 @@ async fn the_first_screen_says_what_it_costs_what_is_sick_and_what_would_be_save
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_estimate_also_says_nothing_or_why_there_is_none() {
     let mut steady = account();
     (steady.workload.night, steady.workload.base) = (0.0, 780.0);
@@ -303,6 +304,7 @@ async fn with_a_configuration_the_account_is_one_key_away_and_costs_nothing_unti
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_hour_of_scrolling_beside_an_autoscaler_takes_a_third_of_the_requests_at_most() {
     for droplets in [14, 1000] {
         let mut visit = Visit::start(cluster_of(droplets), (120, 36));

@@ -11,6 +11,7 @@ use tokio::time::sleep;
 
 use super::{BACKLOG, workers, workers_in};
 use crate::release::driver::MINUTE;
+use crate::sample::sample;
 use crate::scaling::bench::{Bench, pending as operation};
 
 fn tag_first_clone(bench: &Bench, tag: &str) {
@@ -34,6 +35,7 @@ impl Bench {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_clone_drains_for_hours_without_the_lock_while_scaling_up_goes_on() {
     for waits in [false, true] {
         let bench = workers(2, BACKLOG);
@@ -142,7 +144,7 @@ async fn a_report_does_not_count_after_a_restart() {
 
 #[tokio::test(start_paused = true)]
 async fn a_clone_keeps_its_new_jobs_whenever_it_is_restarted() {
-    for delay in (0..).step_by(2).map(Duration::from_secs) {
+    for delay in sample(3, (0..).step_by(2).map(Duration::from_secs)) {
         let bench = workers_in("latency = { min = '6s', max = '6s' }\nboot.shutdown = '15s'", 1, BACKLOG);
         bench.queue().job_time = Duration::ZERO;
         bench.set_backlog("0");
@@ -339,7 +341,7 @@ async fn no_job_and_no_clone_is_lost_wherever_a_removal_is_killed() {
     };
     let whole = workers(1, BACKLOG);
     removal(&whole).await;
-    for number in 1..=whole.calls() as u64 {
+    for number in sample(7, 1..=whole.calls() as u64) {
         let bench = workers(1, BACKLOG);
         Box::pin(bench.kill_at(number, number % 2 == 0, removal(&bench))).await;
         bench.world.with(World::clear_injection);

@@ -56,6 +56,7 @@ async fn a_check_that_cannot_run_blocks_a_release_but_not_scaling_up() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn after_a_new_clone_has_failed_like_the_others_only_a_known_metric_adds_more() {
     for (backlog, is_single_run) in [("0", false), ("ERR", false), ("0", true)] {
         let bench = workers(1, BACKLOG);

@@ -8,6 +8,7 @@ use tokio::time::sleep;
 
 use super::{BACKLOG, workers};
 use crate::release::driver::{MINUTE, OLD};
+use crate::sample::small_or_full;
 
 #[tokio::test(start_paused = true)]
 async fn a_release_waits_for_the_jobs_of_each_old_clone() {
@@ -75,6 +76,7 @@ async fn undo_at_the_maximum_makes_room_for_one_worker_at_a_time() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn autoscaling_continues_an_undo_at_the_maximum_and_keeps_the_workers_that_it_needs() {
     let mut bench = workers(4, BACKLOG);
     bench.queue().job_time = MINUTE * 20;
@@ -92,6 +94,7 @@ async fn autoscaling_continues_an_undo_at_the_maximum_and_keeps_the_workers_that
 #[tokio::test(start_paused = true)]
 async fn a_release_names_the_way_out_when_a_new_worker_loses_the_tag_of_the_cluster() {
     let bench = workers(1, BACKLOG);
+    bench.queue().job_time = MINUTE * small_or_full(5, 180);
     bench.start("a").await;
     bench.serve_until(|seen| seen.serving().count() == 3).await;
     let id = bench.by_hand("web002", |world, id| world.untag_droplet("web", id).map(|()| id)).unwrap();

@@ -11,6 +11,7 @@ use dropscale::simulator::{ApiFault, Flaw, World};
 use tokio::time::sleep;
 
 use super::driver::cluster;
+use crate::sample::{pairs, sample, small_or_full};
 use crate::scaling::bench::Bench;
 use crate::scaling::faults::faults;
 
@@ -157,9 +158,9 @@ pub async fn kill_at(bench: &Bench, number: usize, done_before: bool, work: impl
 /// Kills a release at every `step`-th change, and the machine that continues it, too.
 async fn two_machines_are_killed(step: usize) {
     for (flaw, state) in [(Flaw::None, ReleaseState::Accepted), (Flaw::Errors, ReleaseState::Rejected)] {
-        for first in (1..).step_by(step) {
+        for first in (1..).step_by(small_or_full(4 * step, step)) {
             let mut was_first_killed = true;
-            for second in (1 + first % step..).step_by(step) {
+            for second in (1 + first % step..).step_by(small_or_full(3 * step, step)) {
                 let bench = cluster(2, "");
                 let (deploy, new) = release(&bench, flaw).await;
                 let old = images(&bench)[0];
@@ -206,7 +207,7 @@ async fn any_two_machines_of_a_release_can_be_killed() {
 #[tokio::test(start_paused = true)]
 async fn a_release_that_is_killed_at_any_change_is_continued() {
     for (flaw, state) in [(Flaw::None, ReleaseState::Accepted), (Flaw::Errors, ReleaseState::Rejected)] {
-        for (number, done_before) in (1..).flat_map(|number| [(number, false), (number, true)]) {
+        for (number, done_before) in sample(23, pairs(1.., [false, true])) {
             let bench = cluster(2, "");
             let (deploy, new) = release(&bench, flaw).await;
             let old = images(&bench)[0];
@@ -239,42 +240,38 @@ async fn a_release_that_is_killed_at_any_change_is_continued() {
 /// Lets each of these changes of a release fail in every way.
 async fn every_change_fails(step: usize) {
     for (flaw, state) in [(Flaw::None, ReleaseState::Accepted), (Flaw::Errors, ReleaseState::Rejected)] {
-        for number in (1..).step_by(step) {
-            let mut has_failed = false;
-            for fault in faults() {
-                let bench = cluster(2, "");
-                let (deploy, new) = release(&bench, flaw).await;
-                let old = images(&bench)[0];
-                let extremes = watch(&bench);
-                let failed = Arc::new(Mutex::new(None));
-                let (shared, chosen, mut changes) = (Arc::clone(&failed), fault.clone(), 0);
-                bench.world.with(|world| {
-                    world.inject(move |call| {
-                        changes += usize::from(call.method != "GET");
-                        if call.method == "GET" || changes != number {
-                            return ApiFault::None;
-                        }
-                        *shared.lock().unwrap() = Some(format!("{} {}", call.method, call.path));
-                        chosen.clone()
-                    });
-                });
-                for _ in 0..3 {
-                    // A person tries again if it was refused.
-                    bench.run(deploy.clone()).await;
-                    if look(&bench).await.is_some_and(|seen| seen.release.is_some()) {
-                        break;
+        for (number, fault) in sample(13, pairs((1..).step_by(step), faults())) {
+            let bench = cluster(2, "");
+            let (deploy, new) = release(&bench, flaw).await;
+            let old = images(&bench)[0];
+            let extremes = watch(&bench);
+            let failed = Arc::new(Mutex::new(None));
+            let (shared, chosen, mut changes) = (Arc::clone(&failed), fault.clone(), 0);
+            bench.world.with(|world| {
+                world.inject(move |call| {
+                    changes += usize::from(call.method != "GET");
+                    if call.method == "GET" || changes != number {
+                        return ApiFault::None;
                     }
+                    *shared.lock().unwrap() = Some(format!("{} {}", call.method, call.path));
+                    chosen.clone()
+                });
+            });
+            for _ in 0..3 {
+                // A person tries again if it was refused.
+                bench.run(deploy.clone()).await;
+                if look(&bench).await.is_some_and(|seen| seen.release.is_some()) {
+                    break;
                 }
-                bench.serve().await;
-                let failed = failed.lock().unwrap().clone();
-                has_failed |= failed.is_some();
-                let context = format!("{flaw:?}, change {number} ({failed:?}): {fault:?}");
-                let image = if state == ReleaseState::Accepted { new } else { old };
-                check(&bench, &look(&bench).await.unwrap(), state, image, &context);
-                assert!(extremes.0.load(Ordering::Relaxed) >= 3, "{context}: {extremes:?}");
-                assert!(extremes.1.load(Ordering::Relaxed) <= 4, "{context}: {extremes:?}");
             }
-            if !has_failed {
+            bench.serve().await;
+            let failed = failed.lock().unwrap().clone();
+            let context = format!("{flaw:?}, change {number} ({failed:?}): {fault:?}");
+            let image = if state == ReleaseState::Accepted { new } else { old };
+            check(&bench, &look(&bench).await.unwrap(), state, image, &context);
+            assert!(extremes.0.load(Ordering::Relaxed) >= 3, "{context}: {extremes:?}");
+            assert!(extremes.1.load(Ordering::Relaxed) <= 4, "{context}: {extremes:?}");
+            if failed.is_none() {
                 break;
             }
         }

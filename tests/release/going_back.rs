@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 use super::driver::{MINUTE, OLD, cluster};
 use super::faults::watch;
 use super::verdict::answer;
+use crate::sample::sample;
 use crate::scaling::bench::Bench;
 
 fn real_cluster(clones: u32, min: usize) -> Bench {
@@ -44,7 +45,7 @@ async fn undo_takes_five_minutes_at_most_and_seconds_if_the_others_can_carry_the
     for (clones, min, load, seconds) in
         [(3, 4, 1.0, 90..300), (3, 1, 6.0, 90..300), (3, 1, 1.0, 0..15), (10, 11, 1.0, 90..300)]
     {
-        for phase in 0..4 {
+        for phase in sample(4, 0..4) {
             let bench = real_cluster(clones, min);
             bench.deploy("new").await.succeeds();
             bench.world.with(|world| world.scale_load(load));

@@ -12,6 +12,7 @@ use dropscale::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
 use tokio::time::{Instant, sleep};
 
 use super::driver::{MINUTE, OLD, cluster};
+use crate::sample::sample;
 use crate::scaling::bench::Bench;
 use crate::tui::screen::Screen;
 
@@ -80,12 +81,13 @@ async fn release_beside_the_service(clones: u32, lag_s: u32) -> String {
 #[tokio::test(start_paused = true)]
 async fn a_release_fits_the_request_limits_while_scaling_goes_on() {
     println!("| clones | lag | time | requests | busiest minute | busiest hour |");
-    for clones in [10, 100] {
+    for clones in sample(2, [10, 100]) {
         println!("{}", release_beside_the_service(clones, 0).await);
     }
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_fits_the_request_limits_of_an_api_that_answers_late() {
     println!("{}", release_beside_the_service(100, 60).await);
 }

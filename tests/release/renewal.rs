@@ -7,6 +7,7 @@ use tokio::time::{sleep, timeout};
 
 use super::driver::{MINUTE, OLD, cluster};
 use crate::jobs::workers;
+use crate::sample::{pairs, sample};
 use crate::scaling::bench::{Bench, EPOCH, OWNERSHIP};
 
 const RENEW: &str = "web-snapshot --renew";
@@ -41,7 +42,7 @@ async fn each_clone_is_replaced_once_and_the_previous_version_is_remembered() {
 
 #[tokio::test(start_paused = true)]
 async fn it_ends_after_a_kill_and_after_an_undo_at_any_time() {
-    for (seconds, is_undone) in (5..330).step_by(29).flat_map(|seconds| [(seconds, false), (seconds, true)]) {
+    for (seconds, is_undone) in sample(5, pairs((5..330).step_by(29), [false, true])) {
         let bench = cluster(2, "");
         let before = ids(&bench);
         bench.start(RENEW).await;

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::driver::{MINUTE, OLD, cluster};
 use super::faults::kill_at;
+use crate::sample::sample;
 use crate::scaling::bench::EPOCH;
 
 #[tokio::test(start_paused = true)]
@@ -83,6 +84,7 @@ async fn a_blocked_release_is_shown_and_given_up_and_scaling_goes_on() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn going_back_stops_creating_droplets_that_keep_failing() {
     let bench = cluster(1, "");
     bench.deploy("a").await.succeeds();
@@ -153,7 +155,7 @@ async fn clones_are_resized_although_their_size_is_a_fallback() {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_that_is_killed_at_any_change_and_repeated_continues() {
-    for number in 1.. {
+    for number in sample(7, 1..) {
         let bench = cluster(1, "consistency.list_lag = '6s'");
         let job = async { drop(bench.deploy("built --retire-base").await) };
         if !kill_at(&bench, number, number % 2 == 0, job).await {

@@ -9,6 +9,7 @@ use futures::FutureExt;
 
 use super::driver::{MINUTE, cluster};
 use super::faults::kill_at;
+use crate::sample::{pairs, sample};
 use crate::scaling::bench::Bench;
 
 /// A task for the last two droplets, which checks that they get no requests.
@@ -27,7 +28,7 @@ async fn task(bench: &Bench, run: impl Fn(&mut World, u64) -> bool + Send + Sync
 #[tokio::test(start_paused = true)]
 async fn after_a_kill_droplets_are_put_back_and_the_command_is_not_repeated() {
     for settings in ["", "load_balancer.tag = 'web'\nconsistency.list_lag = '5s'"] {
-        for (number, is_carried_out) in (1..).flat_map(|number| [(number, false), (number, true)]) {
+        for (number, is_carried_out) in sample(11, pairs(1.., [false, true])) {
             let (bench, runs) = (cluster(2, settings), Arc::new(AtomicUsize::new(0)));
             let counter = Arc::clone(&runs);
             let change = task(&bench, move |_, _| counter.fetch_add(1, Ordering::Relaxed) < 2).await;

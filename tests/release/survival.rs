@@ -5,6 +5,7 @@ use dropscale::scaling::Change;
 use tokio::time::sleep;
 
 use super::driver::{MINUTE, OLD, cluster};
+use crate::sample::sample;
 use crate::scaling::bench::{Bench, EPOCH};
 
 /// Does what `terraform apply` does.
@@ -46,7 +47,7 @@ async fn a_release_that_clones_confirm_is_restored() {
 #[tokio::test(start_paused = true)]
 async fn a_release_ends_whenever_its_tags_are_erased() {
     for (version, expected) in [("a", "a"), ("bad", OLD)] {
-        for seconds in (3..200).step_by(7) {
+        for seconds in sample(5, (3..200).step_by(7)) {
             let bench = cluster(2, "");
             let erase = async {
                 sleep(MINUTE * seconds / 60).await;
@@ -61,7 +62,7 @@ async fn a_release_ends_whenever_its_tags_are_erased() {
 
 #[tokio::test(start_paused = true)]
 async fn what_cannot_be_restored_is_reported_with_the_command_that_settles_it() {
-    for version in ["a", OLD] {
+    for version in sample(2, ["a", OLD]) {
         let bench = cluster(0, "");
         bench.deploy("a").await.succeeds();
         bench.down().await;

@@ -11,6 +11,7 @@ use futures::FutureExt;
 use tokio::time::{Instant, sleep};
 
 use super::driver::{MINUTE, OLD, cluster};
+use crate::sample::sample;
 use crate::scaling::bench::Bench;
 
 const HEALTH: &str = "/HealthChecks?";
@@ -111,7 +112,7 @@ async fn strict_needs_no_response_times_if_slowdown_is_off() {
 #[tokio::test(start_paused = true)]
 async fn health_or_error_counts_that_cannot_be_read_block_the_release_until_it_is_undone() {
     let lasting = [HEALTH, COUNTS].into_iter().flat_map(|series| [400, 403, 404].map(|status| (series, status)));
-    for (series, status) in lasting.chain([(COUNTS, 500)]) {
+    for (series, status) in sample(4, lasting.chain([(COUNTS, 500)])) {
         let bench = cluster(2, "");
         refuse(&bench, series, status, FOR_EVER);
         let story = bench.deploy("a").await;
@@ -131,7 +132,7 @@ async fn health_or_error_counts_that_cannot_be_read_block_the_release_until_it_i
 
 #[tokio::test(start_paused = true)]
 async fn a_blocked_release_goes_on_when_the_metrics_can_be_read_again() {
-    for (series, status) in [(HEALTH, 400), (COUNTS, 400), (HEALTH, 503)] {
+    for (series, status) in sample(3, [(HEALTH, 400), (COUNTS, 400), (HEALTH, 503)]) {
         let bench = cluster(2, "");
         bench.start("a").await;
         bench.serve_until(|seen| seen.replacements().next().is_some()).await;

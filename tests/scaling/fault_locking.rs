@@ -8,6 +8,7 @@ use dropscale::simulator::{ApiError, ApiFault};
 use jiff::Timestamp;
 
 use super::bench::{Bench, EPOCH, automatic};
+use crate::sample::{pairs, sample};
 
 const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
 
@@ -39,17 +40,15 @@ async fn fault_22_a_crash_at_any_request_neither_loses_the_lock_nor_leaves_a_tag
             operate(&bench, is_up).await;
             u64::try_from(bench.calls()).unwrap()
         };
-        for number in 1..=calls {
-            for done_before in [false, true] {
-                let context = format!("up: {is_up}, killed at request {number}, done before: {done_before}");
-                let bench = locked();
-                Box::pin(bench.kill_at(number, done_before, operate(&bench, is_up))).await;
-                let next = automatic_up(&bench).await;
-                assert!(matches!(next.outcome, Some(Outcome::Refused(_))), "{context}: {next:#?}");
-                bench.settle().await;
-                bench.check_settled(&context);
-                assert_eq!(bench.markers(), [], "{context}");
-            }
+        for (number, done_before) in sample(7, pairs(1..=calls, [false, true])) {
+            let context = format!("up: {is_up}, killed at request {number}, done before: {done_before}");
+            let bench = locked();
+            Box::pin(bench.kill_at(number, done_before, operate(&bench, is_up))).await;
+            let next = automatic_up(&bench).await;
+            assert!(matches!(next.outcome, Some(Outcome::Refused(_))), "{context}: {next:#?}");
+            bench.settle().await;
+            bench.check_settled(&context);
+            assert_eq!(bench.markers(), [], "{context}");
         }
     }
 }

@@ -6,6 +6,7 @@ use dropscale::scaling::{Change, Outcome, Selection};
 use dropscale::simulator::{ApiError, ApiFault};
 
 use super::bench::{Bench, by_hand, pending};
+use crate::sample::{pairs, sample};
 
 const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { healthy_after = \"3s\" }";
 
@@ -31,27 +32,23 @@ async fn count_calls(change: &Change, settings: &str) -> u64 {
 }
 
 async fn every_request_fails(change: Change, settings: &str) {
-    for number in 1..=count_calls(&change, settings).await {
-        for fault in faults() {
-            let bench = Bench::new(settings);
-            bench.fail(number, fault.clone());
-            bench.run(change.clone()).await;
-            bench.settle().await;
-            let call = bench.world.with(|w| w.log().get(usize::try_from(number).unwrap() - 1).cloned());
-            bench.check_settled(&format!("{change:?}, request {number} ({call:?}): {fault:?}"));
-        }
+    for (number, fault) in sample(17, pairs(1..=count_calls(&change, settings).await, faults())) {
+        let bench = Bench::new(settings);
+        bench.fail(number, fault.clone());
+        bench.run(change.clone()).await;
+        bench.settle().await;
+        let call = bench.world.with(|w| w.log().get(usize::try_from(number).unwrap() - 1).cloned());
+        bench.check_settled(&format!("{change:?}, request {number} ({call:?}): {fault:?}"));
     }
 }
 
 /// Kills the operation at each request: before it is sent, or after it succeeded.
-async fn dies_at_every_request(change: Change, settings: &str) {
-    for number in 1..=count_calls(&change, settings).await {
-        for done_before in [false, true] {
-            let bench = Bench::new(settings);
-            Box::pin(bench.kill_at(number, done_before, bench.run(change.clone()))).await;
-            bench.settle().await;
-            bench.check_settled(&format!("{change:?}, died at request {number}, done before: {done_before}"));
-        }
+async fn dies_at_every_request(change: Change, settings: &str, step: usize) {
+    for (number, done_before) in sample(step, pairs(1..=count_calls(&change, settings).await, [false, true])) {
+        let bench = Bench::new(settings);
+        Box::pin(bench.kill_at(number, done_before, bench.run(change.clone()))).await;
+        bench.settle().await;
+        bench.check_settled(&format!("{change:?}, died at request {number}, done before: {done_before}"));
     }
 }
 
@@ -75,20 +72,20 @@ async fn no_clone_is_orphaned_when_a_request_fails_with_a_load_balancer_that_sel
 
 #[tokio::test(start_paused = true)]
 async fn no_clone_is_orphaned_when_up_is_killed() {
-    dies_at_every_request(Change::Up(1), FAST).await;
+    dies_at_every_request(Change::Up(1), FAST, 3).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn no_clone_is_orphaned_when_down_is_killed() {
-    dies_at_every_request(Change::Down(Selection::Count(1)), FAST).await;
+    dies_at_every_request(Change::Down(Selection::Count(1)), FAST, 3).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn no_clone_is_orphaned_when_dropscale_is_killed_with_a_load_balancer_that_selects_by_tag() {
     let settings =
         "metrics = { step = \"10s\", lag = \"1s\" }\nload_balancer = { tag = \"web\", healthy_after = \"3s\" }";
-    dies_at_every_request(Change::Up(1), settings).await;
-    dies_at_every_request(Change::Down(Selection::Count(1)), settings).await;
+    dies_at_every_request(Change::Up(1), settings, 11).await;
+    dies_at_every_request(Change::Down(Selection::Count(1)), settings, 11).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -99,15 +96,15 @@ async fn no_clone_is_orphaned_when_a_request_of_several_creates_or_removals_fail
 
 #[tokio::test(start_paused = true)]
 async fn no_clone_is_orphaned_when_several_creates_or_removals_are_killed() {
-    dies_at_every_request(Change::Up(2), FAST).await;
-    dies_at_every_request(Change::Down(Selection::Count(2)), &format!("{FAST}\ncluster = {{ clones = 3 }}")).await;
+    dies_at_every_request(Change::Up(2), FAST, 11).await;
+    dies_at_every_request(Change::Down(Selection::Count(2)), &format!("{FAST}\ncluster = {{ clones = 3 }}"), 11).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn no_clone_is_orphaned_when_dropscale_is_killed_and_the_api_is_late() {
     for lag in ["lag = '60s'", "lag = '60s', late_share = 0.5"] {
         for change in [Change::Up(1), Change::Down(Selection::Count(1))] {
-            dies_at_every_request(change, &format!("{FAST}\nconsistency = {{ {lag} }}")).await;
+            dies_at_every_request(change, &format!("{FAST}\nconsistency = {{ {lag} }}"), 11).await;
         }
     }
 }

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::bench::{Bench, EPOCH, automatic, by_hand};
 use crate::release::driver::{MINUTE, OLD, cluster};
+use crate::sample::{pairs, sample};
 
 /// The note of an operation that waits for a read.
 pub const LATE: &str = "waiting for DigitalOcean to show a change";
@@ -49,7 +50,7 @@ fn down() -> Change {
 
 #[tokio::test(start_paused = true)]
 async fn clones_are_added_detached_attached_and_removed() {
-    for (lag, balancer) in LAGS.into_iter().flat_map(|lag| [(lag, ""), (lag, "load_balancer.tag = 'web'")]) {
+    for (lag, balancer) in sample(3, pairs(LAGS, ["", "load_balancer.tag = 'web'"])) {
         let (bench, context) = (late(1, lag, balancer).await, format!("{lag} {balancer}"));
         succeed(&bench, Change::Up(2), &context).await;
         let id = bench.by_hand("web001", |_, id| dropscale::cluster::DropletId(id));
@@ -63,7 +64,7 @@ async fn clones_are_added_detached_attached_and_removed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_good_release_is_accepted_and_a_bad_one_leaves() {
-    for lag in LAGS {
+    for lag in sample(2, LAGS) {
         println!("{lag}");
         let bench = late(1, lag, "").await;
         bench.deploy("bad").await.fails().says("bad is rejected");
@@ -243,7 +244,7 @@ async fn a_backoff_or_pause_that_the_first_list_lacks_holds() {
 
 #[tokio::test(start_paused = true)]
 async fn an_operation_stops_at_once_and_is_finished_whatever_it_waits_for() {
-    for lag in ["lag = '60s'", "lag = '60s', late_share = 0.5"] {
+    for lag in sample(2, ["lag = '60s', late_share = 0.5", "lag = '60s'"]) {
         for (change, seconds) in
             [Change::Up(1), down()].iter().flat_map(|it| (10..600).step_by(35).map(move |s| (it, s)))
         {

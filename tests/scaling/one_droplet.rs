@@ -9,6 +9,7 @@ use dropscale::simulator::{ApiError, ApiFault, World};
 use tokio::time::sleep;
 
 use super::bench::Bench;
+use crate::sample::sample;
 
 const FAST: &str = "metrics = { step = \"10s\", lag = \"1s\" }\ncluster = { clones = 2 }";
 const BALANCERS: [&str; 3] = ["", "load_balancer = { tag = \"web\" }", "load_balancer = { tag = \"lb\" }"];
@@ -141,7 +142,7 @@ async fn a_change_that_makes_no_sense_is_refused_with_the_reason() {
 async fn an_interrupted_change_can_be_repeated() {
     for balancer in BALANCERS {
         for make in [Change::Detach, Change::Attach] {
-            for call in 1..40 {
+            for call in sample(5, 1..40) {
                 let bench = bench(balancer);
                 sleep(Duration::from_secs(60)).await;
                 let clone = id(&bench, "web002");

@@ -15,6 +15,7 @@ use tokio::time::sleep;
 use super::bench::Bench;
 use crate::jobs::workers;
 use crate::release::driver::{MINUTE, cluster};
+use crate::sample::{sample, small_or_full};
 use crate::torture::run::workers::Workers;
 
 const UNPREPARED: &str = "dropscale:unprepared";
@@ -158,9 +159,10 @@ async fn a_failure_removes_the_clone_backs_off_and_reveals_no_output() {
 async fn a_worker_that_could_not_be_prepared_drains_first() {
     let mut bench = workers(0, "target.cpu = 60");
     preparing(&mut bench, MINUTE).lock().unwrap().errors = vec![exit(1)];
+    bench.queue().job_time = MINUTE * small_or_full(10, 180);
     bench.up().await;
     assert_eq!(bench.finishing(), ["web001"]);
-    bench.autoscale(&mut bench.controller(), MINUTE * 200).await;
+    bench.autoscale(&mut bench.controller(), MINUTE * small_or_full(30, 200)).await;
     assert_eq!((bench.names().len(), bench.queue().killed.len()), (0, 0));
 }
 
@@ -182,7 +184,7 @@ async fn after_a_kill_at_any_request_it_is_repeated_unless_the_clone_serves() {
         preparing(&mut bench, MINUTE * 2);
         bench.up().await;
         let mut repeated = 0;
-        for number in 1..=bench.calls() as u64 {
+        for number in sample(3, 1..=bench.calls() as u64) {
             let mut bench = make();
             let runs = preparing(&mut bench, MINUTE * 2);
             bench.kill_at(number, true, bench.up()).await;

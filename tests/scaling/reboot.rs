@@ -17,6 +17,7 @@ use tokio::time::sleep;
 use super::bench::Bench;
 use super::faults::faults;
 use crate::release::driver::{MINUTE, cluster};
+use crate::sample::{pairs, sample};
 
 const REBOOTED: &str = "was rebooted and is back in service";
 const LATE: [&str; 2] = ["consistency = { lag = '60s' }", "consistency = { lag = '60s', late_share = 0.5 }"];
@@ -294,7 +295,7 @@ async fn count_calls(settings: &str, name: &str, method: RebootMethod) -> u64 {
 }
 
 async fn dies_at_every_request(settings: &str, name: &str, method: RebootMethod) {
-    for (number, is_done) in (1..=count_calls(settings, name, method).await).flat_map(|it| [(it, false), (it, true)]) {
+    for (number, is_done) in sample(13, pairs(1..=count_calls(settings, name, method).await, [false, true])) {
         let (bench, context) = (impatient(settings), format!("{name} {settings}: killed at {number}, {is_done}"));
         let run = Box::pin(bench.kill_at(number, is_done, bench.reboot(name, method)));
         check_recovery(&bench, name, &TAGS, &context, run).await;
@@ -316,16 +317,14 @@ async fn after_a_kill_with_late_reads_the_droplet_is_on_and_in_service() {
 
 #[tokio::test(start_paused = true)]
 async fn after_a_failure_of_any_request_the_droplet_is_on_and_in_service() {
-    for number in 1..=count_calls("", "web001", PowerCycle).await {
-        for fault in faults() {
-            let (bench, context) = (impatient(""), format!("request {number}: {fault:?}"));
-            bench.fail(number, fault);
-            let run = async {
-                let is_done = bench.reboot("web001", PowerCycle).await.outcome.unwrap().is_done();
-                assert!(!is_done || bench.reboots().len() == 1, "{context}");
-            };
-            check_recovery(&bench, "web001", &TAGS, &context, run).await;
-        }
+    for (number, fault) in sample(17, pairs(1..=count_calls("", "web001", PowerCycle).await, faults())) {
+        let (bench, context) = (impatient(""), format!("request {number}: {fault:?}"));
+        bench.fail(number, fault);
+        let run = async {
+            let is_done = bench.reboot("web001", PowerCycle).await.outcome.unwrap().is_done();
+            assert!(!is_done || bench.reboots().len() == 1, "{context}");
+        };
+        check_recovery(&bench, "web001", &TAGS, &context, run).await;
     }
 }
 

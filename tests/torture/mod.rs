@@ -4,13 +4,18 @@
 pub mod run;
 
 use std::num::NonZeroUsize;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::Mutex;
 use std::thread;
 
 use run::Tally;
 
+use crate::sample::{sample, small_or_full};
+
 /// How many seeds to try.
 const SEEDS: u64 = 300;
+
+/// No multiple of five, so that the sample has runs with workers too.
+const SAMPLED_SEEDS_APART: usize = 33;
 
 #[test]
 fn nothing_is_lost_whatever_the_seed() {
@@ -24,18 +29,16 @@ fn nothing_is_lost_with_an_api_that_answers_late() {
 
 #[test]
 fn people_may_remove_a_clone_that_they_took_out_while_nothing_serves() {
-    run::start(17768, false).unwrap();
+    let tally = run::start(17768, false).unwrap();
+    assert!(tally.removed_last_healthy > 0, "this seed does not have that situation any more. Find one that has");
 }
 
 fn try_seeds(first: u64, count: u64) {
-    let next = AtomicU64::new(first);
+    let seeds = Mutex::new(sample(SAMPLED_SEEDS_APART, first..first + count).collect::<Vec<_>>().into_iter());
     let work = || {
         let mut sum = Tally::default();
         loop {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= first + count {
-                return sum;
-            }
+            let Some(seed) = seeds.lock().unwrap().next() else { return sum };
             match run::start(seed, false) {
                 Ok(tally) => sum = sum.and(tally),
                 Err(broken) => panic!("{broken}"),
@@ -49,13 +52,14 @@ fn try_seeds(first: u64, count: u64) {
     });
     println!("{sum:#?}");
     assert!(sum.faults > 0 && sum.deaths > 0 && sum.by_hand > 0 && sum.deleted > 0, "{sum:?}");
-    assert!(sum.released > 0 && sum.freed > 0 && sum.drained > 0 && sum.rebooted > 0, "{sum:?}");
-    assert!(sum.adopted > 0 && sum.restarted > 0, "{sum:?}");
+    assert!(sum.released > 0 && sum.drained > 0, "{sum:?}");
+    // These are too rare for the sample.
+    assert!(small_or_full(true, sum.rebooted > 0 && sum.freed > 0 && sum.adopted > 0 && sum.restarted > 0), "{sum:?}");
 }
 
 #[test]
 fn a_seed_tells_everything_that_happens() {
-    for seed in [1, 2, 3] {
+    for seed in sample(3, [2, 1, 3]) {
         let once = run::start(seed, false).unwrap();
         assert_eq!(once, run::start(seed, false).unwrap());
     }

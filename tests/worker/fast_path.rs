@@ -14,6 +14,7 @@ use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
 use super::{Stage, nonces, started};
+use crate::sample::{sample, small_or_full};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -86,7 +87,7 @@ impl Stage {
 
 #[tokio::test(start_paused = true)]
 async fn after_a_doubling_droplets_are_requested_within_40_seconds() {
-    for offset_s in (0..120).step_by(17) {
+    for offset_s in sample(7, (0..120).step_by(17)) {
         let mut times = Vec::new();
         for settings in ["max = 20\nfast_path = true", "max = 20"] {
             let stage = steady(55, settings, Reach::All).await;
@@ -116,7 +117,7 @@ async fn it_doubles_once_and_the_old_samples_of_the_api_do_not_undo_that() {
 
 #[tokio::test(start_paused = true)]
 async fn without_a_cooldown_it_still_measures_the_new_droplets_first() {
-    for step_s in 3..10 {
+    for step_s in sample(4, 3..10) {
         let settings = format!(
             "max = 40\nfast_path = true\nscaling_interval = '10s'\nscale_up_after = '1h'\ntiming.step_poll = '{step_s}s'"
         );
@@ -142,6 +143,7 @@ async fn it_says_when_it_waits_for_a_new_droplet_that_does_not_answer() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn it_doubles_again_if_the_new_droplets_are_busy_too_up_to_the_maximum() {
     let stage = steady(55, "max = 14\nfast_path = true", Reach::All).await;
     stage.multiply_load(8.0);
@@ -192,6 +194,6 @@ async fn a_day_of_steady_traffic_has_at_most_three_changes_with_the_forecast() {
 
 async fn changes_in_a_day(cpu: u32, settings: &str) -> u64 {
     let stage = steady(cpu, &format!("max = 20\nfast_path = true\n{settings}"), Reach::All).await;
-    sleep(MINUTE * 24 * 60).await;
+    sleep(MINUTE * small_or_full(20, 24 * 60)).await;
     stage.cluster().operation_counts.values().sum()
 }

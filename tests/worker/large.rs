@@ -13,6 +13,8 @@ use futures::future;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
+use crate::sample::small_or_full;
+
 const MINUTE: Duration = Duration::from_secs(60);
 const LATENCY: Duration = Duration::from_millis(100);
 
@@ -93,9 +95,10 @@ impl Account {
 
 #[tokio::test(start_paused = true)]
 async fn a_thousand_droplets_are_evaluated_at_least_every_minute() {
-    let requests = Account::new(1000).watch(MINUTE * 30, MINUTE).await;
-    println!("{requests} requests in 30 minutes");
-    assert!(requests < 2000, "{requests}");
+    let (minutes, most) = small_or_full((5, 500), (30, 2000));
+    let requests = Account::new(1000).watch(MINUTE * minutes, MINUTE).await;
+    println!("{requests} requests in {minutes} minutes");
+    assert!(requests < most, "{requests}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -107,7 +110,8 @@ async fn a_forecast_for_a_thousand_droplets_is_there_within_half_a_minute_and_th
     let nonces = Arc::new(|| Nonce::new(1));
     let mut controller = Controller::new(account.cloud(), spec, policy, &[], Duration::ZERO, nonces);
     let (start, mut last, mut longest) = (Instant::now(), None::<Instant>, Duration::ZERO);
-    while start.elapsed() < MINUTE * 20 {
+    let length = MINUTE * small_or_full(3, 20);
+    while start.elapsed() < length {
         let evaluation = controller.evaluate().await.unwrap();
         assert_eq!(evaluation.observation.problems, []);
         if matches!(evaluation.decision.reason, Reason::Target { need } if need.forecast.is_some()) {
@@ -122,13 +126,13 @@ async fn a_forecast_for_a_thousand_droplets_is_there_within_half_a_minute_and_th
 
 #[tokio::test(start_paused = true)]
 async fn another_program_may_use_half_of_the_request_limit() {
-    Account::new(1000).watch_beside_other_program(MINUTE * 70).await;
+    Account::new(1000).watch_beside_other_program(MINUTE * small_or_full(4, 70)).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_run_from_cron_can_decide_every_minute() {
     let account = Account::new(1000);
-    for minute in 0..60 {
+    for minute in 0..small_or_full(3, 60) {
         let evaluation = account.controller(&[]).evaluate().await.unwrap();
         assert_eq!(evaluation.observation.problems, [], "in minute {minute}");
         assert_eq!(evaluation.decision.wanted, ScalingAction::Down, "{}", evaluation.decision);
@@ -190,6 +194,7 @@ async fn the_first_status_of_fifty_droplets_takes_at_most_five_round_trips() {
 
 /// As with `auto --watch --every 1s`, which would use up the hour's limit in 25 minutes.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn frequent_refreshes_leave_requests_for_decisions_and_operations() {
     let account = Account::new(2);
     let mut spec = account.world.with(|world| world.scenario().cluster_spec());

@@ -21,6 +21,8 @@ use jiff::Timestamp;
 use jiff::civil::{Weekday, time};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::sample::small_or_full;
+
 /// Constant traffic that one droplet can handle.
 const SCENARIO: &str = r#"
     description = "steady"
@@ -298,7 +300,7 @@ async fn an_hour_with_a_tenth_of_the_responses_failing_is_a_few_lines_in_the_log
     let mut fault =
         move || if random.u8(..10) == 0 { ApiFault::Error(ApiError::new(503, "busy")) } else { ApiFault::None };
     stage.world.with(|world| world.inject(move |_| fault()));
-    sleep(Duration::from_secs(3600)).await;
+    sleep(Duration::from_secs(small_or_full(600, 3600))).await;
     let events = stage.cluster().events;
     assert!((1..=9).contains(&events.len()), "{events:#?}");
 }

@@ -9,6 +9,7 @@ use dropscale::ssh::SshError;
 use dropscale::tui::LiveRequest;
 
 use super::*;
+use crate::sample::sample;
 
 /// What a droplet does in one second.
 pub struct Story {
@@ -370,7 +371,9 @@ fn in_a_large_cluster_the_selected_the_odd_and_the_visible_droplets_are_read() {
 #[test]
 fn every_size_and_every_kind_of_character_can_be_drawn() {
     let has_braille = |screen: &Screen| screen.text().chars().any(|c| ('\u{2800}'..='\u{28ff}').contains(&c));
-    for (droplets, ascii, braille) in [(1, false, true), (6, true, true), (6, false, false), (50, false, true)] {
+    for (droplets, ascii, braille) in
+        sample(4, [(6, true, true), (1, false, true), (6, false, false), (50, false, true)])
+    {
         let options = Options { ascii, has_braille: braille, ..fixtures::options() };
         let mut screen = Screen::with(Fixture::new(droplets).build(), options, (120, 36));
         screen.keys("p");

@@ -14,6 +14,8 @@ use ratatui::backend::TestBackend;
 use ratatui::buffer::Buffer;
 use ratatui::style::Color;
 
+use crate::sample::{pairs, sample};
+
 mod commands;
 mod dialogs;
 mod input;
@@ -164,18 +166,16 @@ fn fixtures() -> Vec<AppState> {
 
 #[test]
 fn every_view_can_be_drawn_at_every_size() {
-    for state in fixtures() {
-        for keys in VIEWS {
-            let mut screen = Screen::with(state.clone(), fixtures::options(), (120, 36));
-            screen.keys(keys);
-            for (width, height) in SIZES {
-                screen.resize(width, height);
-            }
-            screen.press(KeyCode::Esc);
-            screen.press(KeyCode::Enter);
-            for (width, height) in SIZES {
-                screen.resize(width, height);
-            }
+    for (state, keys) in sample(17, pairs(fixtures(), VIEWS)) {
+        let mut screen = Screen::with(state.clone(), fixtures::options(), (120, 36));
+        screen.keys(keys);
+        for (width, height) in SIZES {
+            screen.resize(width, height);
+        }
+        screen.press(KeyCode::Esc);
+        screen.press(KeyCode::Enter);
+        for (width, height) in SIZES {
+            screen.resize(width, height);
         }
     }
 }

@@ -10,6 +10,7 @@ use dropscale::tui::{RecordedPast, Task};
 use super::{Screen, snapshot};
 use crate::recording::cluster::{RETENTION, RecordedCluster};
 use crate::recording::{key, read};
+use crate::sample::sample;
 
 /// The recording has started 40 minutes ago. The last clone was lost 20 minutes ago.
 fn night(droplets: usize, size: (u16, u16)) -> Screen {
@@ -51,7 +52,7 @@ fn night_at_the_runaway() -> Screen {
 
 #[test]
 fn a_lost_clone_has_a_lane_its_programs_and_its_last_lines_at_every_size() {
-    for droplets in [3, 12, 300] {
+    for droplets in sample(3, [3, 12, 300]) {
         let mut screen = night(droplets, (80, 24));
         for (width, height) in [(80, 24), (120, 36), (200, 60)] {
             screen.resize(width, height);

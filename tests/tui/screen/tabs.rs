@@ -1,6 +1,7 @@
 //! The tabs: where keys and clicks lead, and what carries over.
 
 use super::*;
+use crate::sample::sample;
 
 const TABS: [(&str, &str); 6] =
     [("i", "Overview"), ("p", "Live"), ("T", "Logs"), ("e", "Events"), ("R", "Release"), ("w", "Why")];
@@ -71,7 +72,7 @@ fn moving_through_the_tabs_logs_in_nowhere() {
 #[test]
 fn two_presses_of_escape_reach_the_overview_after_any_keys() {
     let keys: Vec<char> = "ipTeRwcfo<>jh\r/\x1b".chars().collect();
-    for seed in 0..100 {
+    for seed in sample(5, 0..100) {
         let (mut random, mut screen) =
             (fastrand::Rng::with_seed(seed), Screen::with(two_clusters(), fixtures::options(), (80, 24)));
         let mut typed = String::new();
