@@ -6,6 +6,7 @@ use dropscale::simulator::Scenario;
 use serde_json::Value;
 
 use crate::launcher;
+use crate::sample::small_or_full;
 use crate::simulated_api::Api;
 
 fn program(home: &Path, api: Option<&str>, arguments: &[&str]) -> (i32, String, String) {
@@ -21,22 +22,23 @@ fn program(home: &Path, api: Option<&str>, arguments: &[&str]) -> (i32, String, 
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
-/// Three droplets with a week of daily waves in the metrics.
-fn with_history() -> Scenario {
+/// Three droplets with this many hours of daily waves in the metrics.
+fn with_history(hours: u32) -> Scenario {
     let text = r#"
-        description = "a week of history"
+        description = "history"
         cluster = { base = "base", snapshot = "snap", size = "s-1vcpu-2gb", clones = 2 }
         load_balancer = { name = "lb", healthy_after = "0s" }
-        metrics = { past = "168h" }
+        metrics = { past = "HOURSh" }
         limits = { hour = 0, minute = 0 }
         workload = { base = 150.0, wave = { period = "24h", amplitude = 0.7 }, noise = 0.05 }
     "#;
-    Scenario::parse(text, "test").unwrap()
+    Scenario::parse(&text.replace("HOURS", &hours.to_string()), "test").unwrap()
 }
 
 #[test]
 fn the_clusters_own_history_is_replayed_with_few_requests_and_no_change() {
-    let api = Api::of(&with_history());
+    let hours = small_or_full(26, 168);
+    let api = Api::of(&with_history(hours));
     let home = tempfile::tempdir().unwrap();
     let (code, out, err) = program(home.path(), Some(&api.url), &["--targets", "40,80"]);
     assert_eq!((code, err.as_str()), (0, ""));
@@ -46,7 +48,11 @@ fn the_clusters_own_history_is_replayed_with_few_requests_and_no_change() {
     assert!((80.0..120.0).contains(&capacity), "{capacity}");
     let results = document["results"].as_array().unwrap();
     assert!(number(&results[0]["outcome"]["droplet_hours"]) > number(&results[1]["outcome"]["droplet_hours"]));
-    assert!((number(&document["actual"]["droplet_hours"]) - 3.0 * 168.0).abs() < 5.0, "{}", document["actual"]);
+    assert!(
+        (number(&document["actual"]["droplet_hours"]) - 3.0 * f64::from(hours)).abs() < 5.0,
+        "{}",
+        document["actual"]
+    );
     assert!(api.is_unchanged());
     assert!(api.requests().len() < 40, "{}", api.requests().len());
 

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::launcher;
+use crate::sample::sample;
 use crate::simulated_api::{Api, ManualClock};
 
 const SOUND: &str = "max = 4\ntarget.cpu = 60";
@@ -73,7 +74,7 @@ fn assert_only(api: &Api, cluster: &str, code: i32, problem: &str, solution: &st
 fn nothing_is_reported_in_a_sound_cluster_before_during_and_after_scaling() {
     let by_tag = "load_balancer = { tag = 'web' }\nconsistency = { list_lag = '2s' }";
     std::thread::scope(|scope| {
-        for settings in ["", by_tag] {
+        for settings in sample(2, [by_tag, ""]) {
             scope.spawn(move || {
                 scale_while_checking(&format!("boot = {{ time = '2s' }}\nmetrics = {{ step = '1s' }}\n{settings}"));
             });

@@ -25,6 +25,14 @@ fn launch(binary: &OsStr, home: &Path) -> Command {
     command
 }
 
+/// Returns the same command, which a shell starts after it has run `line`.
+pub fn after_shell(line: &str, command: &Command) -> Command {
+    let mut shell = Command::new("/bin/sh");
+    shell.env_clear().envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    shell.args(["-c", &format!("{line}; exec \"$@\""), "sh"]).arg(command.get_program()).args(command.get_args());
+    shell
+}
+
 /// Returns the folder in which this system keeps the configurations of programs.
 pub fn config_folder(home: &Path) -> PathBuf {
     home.join(if cfg!(target_os = "macos") { "Library/Application Support" } else { ".config" })

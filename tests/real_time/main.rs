@@ -12,12 +12,15 @@ mod jobs;
 mod journal;
 mod kill;
 mod launcher;
+mod poll;
 mod recording;
 mod release;
 mod released;
 #[path = "../torture/run/recording.rs"]
 mod request_log;
 mod rewritten_api;
+#[path = "../sample.rs"]
+mod sample;
 mod service;
 #[path = "../shared.rs"]
 mod shared;

@@ -5,13 +5,14 @@ use std::path::Path;
 
 use clap::Parser;
 use clap::error::ErrorKind;
-use dropscale::cli::Cli;
+use dropscale::cli::{Cli, command_line};
 use dropscale::config::{current_value, parse_str};
 use dropscale::tui::Theme;
 use serde_json::Value;
 
 use crate::commands::program;
 use crate::launcher;
+use crate::sample::sample;
 use crate::simulated_api::Api;
 
 const NAMES: [&str; 5] = [
@@ -21,6 +22,13 @@ const NAMES: [&str; 5] = [
     "clusters.web.clone_prefix = 'web'",
     "clusters.web.load_balancer = 'web-lb'",
 ];
+
+/// What understands all of a release. The library's types are frozen, so they lack the newer flags and hooks.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reader {
+    Library,
+    Program,
+}
 
 #[test]
 fn everything_for_a_released_version_still_works() {
@@ -33,16 +41,24 @@ fn everything_for_a_released_version_still_works() {
     for folder in folders {
         // `{id}` is the ID of a droplet.
         let read = |name: &str| fs::read_to_string(folder.join(name)).unwrap().replace("{id}", "3164002");
-        let mut found = check_settings(&read("config.example.toml"), &read("values.txt"));
+        let reader = if folder.ends_with("1e8ab29") { Reader::Program } else { Reader::Library };
+        let mut found = check_settings(&read("config.example.toml"), &read("values.txt"), reader);
         found.extend(Theme::load(&folder.join("theme.toml")).err().map(|error| error.to_string()));
-        found.extend(read("commands.txt").lines().filter_map(|line| check_command(line, &read("journal.jsonl"))));
+        let commands = read("commands.txt");
+        let commands = || commands.lines().map(|line| line.split_once(" -> ").unwrap_or((line, "")));
+        found.extend(commands().filter_map(|(command, _)| check_syntax(command, reader)));
+        for (command, fields) in sample(5, commands().filter(|(_, fields)| !fields.is_empty())) {
+            found.extend(
+                check_fields(command, fields, &read("journal.jsonl")).map(|fault| format!("{command}: {fault}")),
+            );
+        }
         faults.extend(found.into_iter().map(|fault| format!("{}: {fault}", folder.display())));
     }
     assert!(faults.is_empty(), "{}", faults.join("\n"));
 }
 
 /// Checks all settings of the example together, and each one and each further value alone.
-fn check_settings(example: &str, values: &str) -> Vec<String> {
+fn check_settings(example: &str, values: &str, reader: Reader) -> Vec<String> {
     let mut table = "";
     let mut settings: Vec<String> = values.lines().map(str::to_owned).collect();
     let mut complete = String::new();
@@ -66,15 +82,24 @@ fn check_settings(example: &str, values: &str) -> Vec<String> {
         let text = others.chain([setting.as_str()]).collect::<Vec<_>>().join("\n");
         if name.ends_with("clone.drain ") { text.replace("'web-lb'", "false") } else { text }
     });
-    [complete].into_iter().chain(alone).filter_map(|text| check_configuration(&text)).collect()
+    [complete].into_iter().chain(alone).filter_map(|text| check_configuration(&text, reader)).collect()
 }
 
 /// Returns the mistakes in a configuration. Names and values of the interface must not even cause a warning.
-fn check_configuration(text: &str) -> Option<String> {
+fn check_configuration(text: &str, reader: Reader) -> Option<String> {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("cloud-init.yaml"), "#cloud-config\n").unwrap();
     let last = text.lines().last().unwrap_or_default();
-    match parse_str(text, folder.path().join("config.toml").to_str().unwrap()) {
+    let path = folder.path().join("config.toml");
+    match parse_str(text, path.to_str().unwrap()) {
+        Err(errors)
+            if reader == Reader::Program && errors.to_string().ends_with("only the dropscale program can run") =>
+        {
+            fs::write(&path, text).unwrap();
+            let output =
+                launcher::dropscale(folder.path()).args(["info", "--check", "--config"]).arg(path).output().unwrap();
+            (!output.status.success()).then(|| format!("{last}: {output:?}"))
+        }
         Err(errors) => Some(format!("{last}: {errors}")),
         Ok(config) if !last.starts_with("clusters.") && !config.warnings.is_empty() => {
             Some(format!("{last}: {:?}", config.warnings))
@@ -83,17 +108,15 @@ fn check_configuration(text: &str) -> Option<String> {
     }
 }
 
-/// Checks a line such as `dropscale up --dry-run -> success plan/name`. With fields it is run.
-fn check_command(line: &str, journal: &str) -> Option<String> {
-    let (command, fields) = line.split_once(" -> ").unwrap_or((line, ""));
-    let fault = match Cli::try_parse_from(command.split(' ')) {
-        Err(error) if !matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => error.to_string(),
-        Ok(_) if !fields.is_empty() => check_fields(command, fields, journal)?,
-        _ => return None,
+fn check_syntax(command: &str, reader: Reader) -> Option<String> {
+    let error = match reader {
+        Reader::Library => Cli::try_parse_from(command.split(' ')).err()?,
+        Reader::Program => command_line().try_get_matches_from(command.split(' ')).err()?,
     };
-    Some(format!("{command}: {fault}"))
+    (!matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion)).then(|| format!("{command}: {error}"))
 }
 
+/// Runs the command of a line such as `dropscale up --dry-run -> success plan/name`, and looks for those fields.
 fn check_fields(command: &str, fields: &str, journal: &str) -> Option<String> {
     let home = tempfile::tempdir().unwrap();
     let state = launcher::state_folder(home.path());

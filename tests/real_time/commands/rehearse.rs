@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::commands::report::{seen, with_result};
 use crate::commands::{program, quick_config};
+use crate::poll;
 use crate::simulated_api::{Api, scenario};
 
 /// A configuration for an account that has a sample each second.
@@ -197,7 +198,7 @@ fn after_a_signal_it_names_the_command_that_removes_the_clone() {
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let is_polled = || api.requests().contains(&format!("GET /v2/droplets/{}", api.id("web002")));
     while !(api.droplets().len() == 3 && is_polled()) {
-        std::thread::yield_now();
+        poll::pause();
     }
     kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
     let output = child.wait_with_output().unwrap();

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::TOKEN;
 use crate::launcher;
 use crate::rewritten_api::{items, remove, rewritten};
+use crate::sample::sample;
 use crate::simulated_api::Api;
 
 const MARKER: &str = "zzmarker";
@@ -158,7 +159,7 @@ fn each_assumption_that_a_response_breaks_fails() {
         ("http_responses", |body| body["data"]["result"][0]["metric"] = json!({}), "response_classes"),
         ("health_checks", |body| body["data"]["result"] = json!([]), "health_checks"),
     ];
-    for (part, change, id) in cases {
+    for (part, change, id) in sample(3, cases) {
         let api = Api::of(&account());
         let server = rewritten(&api, move |path, body| {
             if path.contains(part) {

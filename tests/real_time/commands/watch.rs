@@ -1,7 +1,7 @@
 //! `auto --watch` until it is stopped, and signals during operations.
 
 use std::io::{BufRead, BufReader, Read};
-use std::process::{Child, ChildStdout, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStdout, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use dropscale::simulator::{ApiError, ApiFault};
@@ -9,6 +9,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use super::{never_boots, program, quick_config, run, terminate, watch};
+use crate::poll;
 use crate::simulated_api::Api;
 
 #[test]
@@ -47,15 +48,12 @@ fn nohup_protects_an_operation() {
     let home = tempfile::tempdir().unwrap();
     let path = quick_config(home.path(), "10m");
     let plain = program(home.path(), &cloud.url, &["up", "--yes", "--config", &path]);
-    let mut command = Command::new("/bin/sh");
-    command.env_clear().envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    command.args(["-c", "trap '' HUP; exec \"$@\"", "sh"]).arg(plain.get_program()).args(plain.get_args());
-    let mut child = command.stdout(Stdio::null()).spawn().unwrap();
+    let mut child = crate::launcher::after_shell("trap '' HUP", &plain).stdout(Stdio::null()).spawn().unwrap();
     let polls = || cloud.requests().iter().filter(|request| request.starts_with("GET /v2/droplets/")).count();
     let wait_for_polls = |child: &mut Child, count: usize| {
         while polls() < count {
             assert_eq!(child.try_wait().unwrap(), None);
-            std::thread::yield_now();
+            poll::pause();
         }
     };
     wait_for_polls(&mut child, 1);
@@ -89,7 +87,7 @@ fn a_terminated_operation_releases_its_lock_and_keeps_its_tags() {
     // The lock is kept until the program has seen the new droplet.
     let is_polled = || cloud.requests().contains(&format!("GET /v2/droplets/{}", cloud.id("web002")));
     while !(cloud.droplets().len() == 3 && is_polled()) {
-        std::thread::yield_now();
+        poll::pause();
     }
     terminate(&child);
     let mut out = String::new();
@@ -149,11 +147,31 @@ fn a_signal_stops_watching_at_once_while_the_api_does_not_answer() {
     let home = tempfile::tempdir().unwrap();
     let mut child = program(home.path(), &server.url, &["auto", "--watch"]).spawn().unwrap();
     while server.requests().is_empty() {
-        std::thread::yield_now();
+        poll::pause();
     }
     let signalled_at = Instant::now();
     terminate(&child);
     let (code, time) = (child.wait().unwrap().code(), signalled_at.elapsed());
     // A request without a response times out after 20 seconds.
     assert!(code == Some(0) && time < Duration::from_secs(8), "{code:?} after {time:?}");
+}
+
+#[test]
+fn closing_the_terminal_stops_an_operation_and_releases_its_lock() {
+    let cloud = Api::of(&never_boots());
+    let home = tempfile::tempdir().unwrap();
+    let path = quick_config(home.path(), "10m");
+    let mut command = program(home.path(), &cloud.url, &["up", "--yes", "--config", &path]);
+    let mut child = command.stdout(Stdio::null()).spawn().unwrap();
+    // It has got the response with the new droplet once it asks for that one.
+    let is_waiting = || {
+        cloud.droplets().len() == 3 && cloud.requests().contains(&format!("GET /v2/droplets/{}", cloud.id("web002")))
+    };
+    while !is_waiting() {
+        assert_eq!(child.try_wait().unwrap(), None);
+        poll::pause();
+    }
+    kill_process(Pid::from_child(&child), Signal::HUP).unwrap();
+    assert_eq!(child.wait().unwrap().code(), Some(1));
+    assert_eq!(cloud.tags("base", "dropscale:claim:"), [""; 0]);
 }

@@ -8,6 +8,7 @@ use dropscale::simulator::{ApiError, ApiFault};
 use super::cases;
 use super::harness::{At, Fault, Harness};
 use super::setup::{self, Setup};
+use crate::sample::sample;
 
 struct WrongAnswer<'a> {
     setup: &'a Setup,
@@ -48,14 +49,14 @@ fn answer_and_recover(case: &WrongAnswer<'_>) -> Result<(), String> {
     harness.recover().map_err(|problem| format!("{request}\n  {problem}\n  {}", exit.output))
 }
 
-/// Nearly each change gets one of the five answers, or two of them.
+/// With the rest, nearly each change gets one of the five answers, or two of them.
 #[test]
 fn the_next_run_cleans_up_after_a_wrong_answer_to_any_change() {
     let all = setup::BY_ID.iter().flat_map(|setup| wrong_answers(setup, &quick(), Fault::Answer));
-    cases::run_all("wrong answers", 24, &all.step_by(4).collect::<Vec<_>>(), answer_and_recover);
+    cases::run_all("wrong answers", 24, &sample(29, all.step_by(4)).collect::<Vec<_>>(), answer_and_recover);
 }
 
-/// `cargo test --test main -- --ignored --nocapture any_wrong_answer`
+/// `cargo test -- --ignored --nocapture any_wrong_answer`
 #[test]
 #[ignore = "a part is enough for each day"]
 fn the_next_run_cleans_up_after_any_wrong_answer_to_any_change() {
@@ -66,7 +67,7 @@ fn the_next_run_cleans_up_after_any_wrong_answer_to_any_change() {
 
 /// Timeouts, an exhausted hourly limit and garbage, and an API that fails from some change on.
 ///
-/// `cargo test --test main -- --ignored --nocapture wrong_answers_that_take_long`
+/// `cargo test -- --ignored --nocapture wrong_answers_that_take_long`
 #[test]
 #[ignore = "takes minutes, since a request has half a minute or more"]
 fn the_next_run_cleans_up_after_wrong_answers_that_take_long() {

@@ -6,6 +6,7 @@ use std::fmt;
 use super::cases;
 use super::harness::{At, Exit, Fault, Harness, Version};
 use super::setup::{self, Setup};
+use crate::sample::{pairs, sample};
 
 struct Kill<'a> {
     setup: &'a Setup,
@@ -24,7 +25,7 @@ impl fmt::Display for Kill<'_> {
 fn all_kills(setup: &Setup) -> Vec<Kill<'_>> {
     let Exit { changes, reads, .. } = Harness::new(setup).run_undisturbed();
     let at = (1..=changes).map(At::Change).chain((1..=reads).map(At::Read));
-    at.flat_map(|at| [false, true].map(|is_carried_out| Kill { setup, at, is_carried_out })).collect()
+    pairs(at, [false, true]).map(|(at, is_carried_out)| Kill { setup, at, is_carried_out }).collect()
 }
 
 /// The kills that leave different clouds: one after each change.
@@ -50,11 +51,11 @@ fn kill_and_recover(case: &Kill<'_>) -> Result<(), String> {
 
 #[test]
 fn the_next_run_cleans_up_after_a_kill_at_any_change() {
-    let kills: Vec<Kill<'_>> = setup::ALL.iter().flat_map(different_kills).collect();
+    let kills: Vec<Kill<'_>> = sample(17, setup::ALL.iter().flat_map(different_kills)).collect();
     cases::run_all("kills", 12, &kills, kill_and_recover);
 }
 
-/// `cargo test --test main -- --ignored --nocapture at_any_request`
+/// `cargo test -- --ignored --nocapture at_any_request`
 #[test]
 #[ignore = "most of them leave the same cloud"]
 fn the_next_run_cleans_up_after_a_kill_at_any_request() {
@@ -62,9 +63,9 @@ fn the_next_run_cleans_up_after_a_kill_at_any_request() {
     cases::run_all("kills at any request", 12, &all, kill_and_recover);
 }
 
-/// `DROPSCALE_TEST_EARLIER=BINARY cargo test --test main -- --ignored --nocapture each_other`
+/// `DROPSCALE_TEST_EARLIER=BINARY cargo test -- --ignored --nocapture each_other`
 #[test]
-#[ignore = "needs an earlier version"]
+#[ignore = "needs the last release"]
 fn versions_finish_the_operations_of_each_other() {
     for (first, second) in [(Version::Earlier, Version::This), (Version::This, Version::Earlier)] {
         let start = |setup| {
@@ -76,7 +77,7 @@ fn versions_finish_the_operations_of_each_other() {
             let changes = start(setup).run_undisturbed().changes;
             (1..=changes).map(move |at| Kill { setup, at: At::Change(at), is_carried_out: true })
         };
-        let kills: Vec<Kill<'_>> = setup::RELEASED.iter().flat_map(after_each_change).collect();
+        let kills: Vec<Kill<'_>> = setup::ALL.iter().flat_map(after_each_change).collect();
         cases::run_all(&format!("{first:?}, then {second:?}"), 12, &kills, |case| {
             let mut harness = start(case.setup);
             let request = kill(&harness, case)?;
@@ -89,7 +90,7 @@ fn versions_finish_the_operations_of_each_other() {
 /// The run that cleans up is killed as well, at any change. All pairs take half an hour, so this tries a part that has each change as the
 /// first and as the second one.
 ///
-/// `cargo test --test main -- --ignored --nocapture two_kills`
+/// `cargo test -- --ignored --nocapture two_kills`
 #[test]
 #[ignore = "takes minutes"]
 fn the_third_run_cleans_up_after_two_kills() {

@@ -5,6 +5,7 @@ use dropscale::simulator::World;
 use super::always::{self, BASE, TAG};
 use super::harness::Harness;
 use super::setup::{BUSY, CALM, GUEST, NO_CHANGE, Setup, UP, id};
+use crate::sample::small_or_full;
 
 /// A calm cluster that could be scaled down.
 const CLUSTER: Setup = Setup { min: 1, max: 5, thresholds: CALM, ..UP };
@@ -19,7 +20,7 @@ fn droplets(world: &mut World) -> Vec<String> {
 /// what it was before. Returns all that was wrong.
 fn problems(harness: &Harness<'_>, commands: &[&[&str]]) -> Vec<String> {
     let before = harness.by_hand(droplets);
-    for command in commands.iter().cycle().take(6) {
+    for command in commands.iter().cycle().take(small_or_full(2, 6)) {
         harness.expire();
         let exit = harness.run(command);
         assert!(matches!(exit.code, Some(0 | 1)), "{command:?}: {exit:?}");

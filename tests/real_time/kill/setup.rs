@@ -103,9 +103,7 @@ pub const REBOOT_BASE: Setup =
 
 /// Those whose load balancer names its members by id.
 pub const BY_ID: [Setup; 6] = [UP, DOWN, AUTO_UP, AUTO_DOWN, AUTO_RECOVERS, REHEARSE];
-/// Those that version 0.2.0 can run.
-pub static RELEASED: [Setup; 8] = [UP, DOWN, AUTO_RECOVERS, UP_BY_TAG, DOWN_BY_TAG, UP_BY_3, DOWN_BY_2, REHEARSE];
-pub const ALL: [Setup; 14] = [
+pub static ALL: [Setup; 14] = [
     UP,
     DOWN,
     AUTO_UP,

@@ -13,6 +13,7 @@ use dropscale::simulator::{ApiFault, Scenario, SharedWorld, World};
 use super::harness::{Version, program};
 use super::settled::unsettled_droplets;
 use super::{always, cases};
+use crate::sample::sample;
 use crate::simulated_api::{Api, SkippingClock};
 
 const SCENARIO: &str = "description = \"two watchers\"
@@ -68,8 +69,8 @@ impl fmt::Display for Seed {
     }
 }
 
-fn start(home: &Path, url: &str, is_second: bool) -> Child {
-    let mut program = program(if is_second { Version::Earlier } else { Version::This }, home, url);
+fn start(version: Version, home: &Path, url: &str, is_second: bool) -> Child {
+    let mut program = program(version, home, url);
     let program = program.args(["auto", "--watch", "--every", "1s"]);
     let log = File::create(log_path(home, is_second)).unwrap();
     program.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn().unwrap()
@@ -108,7 +109,7 @@ fn vary_load(world: &SharedWorld, methods: &mpsc::Receiver<String>, phases: usiz
     Ok(())
 }
 
-fn watch(seed: u64, phases: usize) -> Result<(), String> {
+fn watch(seed: u64, phases: usize, second: Version) -> Result<(), String> {
     let mut scenario = Scenario::parse(SCENARIO, "two watchers").unwrap();
     scenario.consistency.lag = Duration::from_millis(if seed.is_multiple_of(4) { 300 } else { 0 });
     let clock = SkippingClock::late_by(Duration::ZERO);
@@ -118,7 +119,8 @@ fn watch(seed: u64, phases: usize) -> Result<(), String> {
     let api = Api::serve(world.clone());
     let home = tempfile::tempdir().unwrap();
     std::fs::write(home.path().join("config.toml"), CONFIG).unwrap();
-    let watchers = [false, true].map(|is_second| start(home.path(), &api.url, is_second));
+    let watchers =
+        [(Version::This, false), (second, true)].map(|(it, is_second)| start(it, home.path(), &api.url, is_second));
     let mut problems: Vec<String> = vary_load(&world, &methods, phases).err().into_iter().collect();
     // A watcher that is stopped may leave an operation without a lock.
     checks.lock().unwrap().has_no_crashes = false;
@@ -154,19 +156,26 @@ fn changes(world: &World) -> Vec<String> {
 }
 
 /// Every other run is stopped while it adds a clone, and the others while they remove one.
-fn watch_many(runs: u64, parallel: usize) {
-    let seeds: Vec<Seed> = (1..=runs).map(Seed).collect();
-    cases::run_all("two watchers", parallel, &seeds, |seed| watch(seed.0, 2 + usize::from(seed.0 % 2 == 1)));
+fn watch_many(seeds: impl Iterator<Item = u64>, parallel: usize, second: Version) {
+    let seeds: Vec<Seed> = seeds.map(Seed).collect();
+    cases::run_all("two watchers", parallel, &seeds, |seed| watch(seed.0, 2 + usize::from(seed.0 % 2 == 1), second));
 }
 
 #[test]
 fn two_watchers_of_one_cluster_never_operate_at_once() {
-    watch_many(4, 4);
+    watch_many(sample(4, 1..=4), 4, Version::This);
 }
 
-/// `cargo test --test main -- --ignored --nocapture two_hundred`
+/// `cargo test -- --ignored --nocapture two_hundred`
 #[test]
 #[ignore = "takes minutes"]
 fn two_watchers_never_operate_at_once_in_two_hundred_runs() {
-    watch_many(200, 20);
+    watch_many(1..=200, 20, Version::This);
+}
+
+/// `DROPSCALE_TEST_EARLIER=BINARY cargo test -- --ignored --nocapture last_release`
+#[test]
+#[ignore = "takes minutes, and needs the last release"]
+fn a_watcher_of_the_last_release_never_operates_at_once_with_this_one() {
+    watch_many(1..=200, 20, Version::Earlier);
 }

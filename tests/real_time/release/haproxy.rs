@@ -15,14 +15,39 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use dropscale::cloud::Clock;
 use dropscale::simulator::{SharedWorld, Traffic, World};
+use jiff::Timestamp;
 
 const HAPROXY: &str = env!("DROPSCALE_PATH_haproxy");
 const SERVERS: usize = 6;
 const MOST_REQUESTS: usize = 20_000;
 
 /// How long the servers work on the request of each client, in milliseconds. The slow ones are always in flight.
-const CLIENTS: [u64; 7] = [20, 20, 20, 20, 600, 700, 800];
+const CLIENTS: [u64; 7] = [15, 15, 15, 15, 600, 700, 800];
+
+/// A clock that follows the system's, but waits for the clients. So each second has 200 requests, however busy the machine is.
+#[derive(Debug)]
+pub struct TrafficClock(Mutex<Timestamp>);
+
+impl TrafficClock {
+    const PER_REQUEST: Duration = Duration::from_millis(5);
+
+    pub fn new() -> Arc<Self> {
+        Arc::new(Self(Mutex::new(Timestamp::now())))
+    }
+
+    fn count_request(&self) {
+        let mut now = self.0.lock().unwrap();
+        *now = Timestamp::now().min(*now + Self::PER_REQUEST);
+    }
+}
+
+impl Clock for TrafficClock {
+    fn now(&self) -> Timestamp {
+        *self.0.lock().unwrap()
+    }
+}
 
 /// The droplet behind a server.
 #[derive(Clone, Default)]
@@ -50,7 +75,7 @@ pub struct Proxy {
 impl Proxy {
     /// A server cuts its requests while its droplet is off, or has a file `down` in its subfolder. With the snapshot `faulty`, every
     /// fifth response is an error.
-    pub fn start(world: &SharedWorld, folder: &Path) -> Self {
+    pub fn start(world: &SharedWorld, clock: &Arc<TrafficClock>, folder: &Path) -> Self {
         let shared =
             Arc::new(Shared { folder: folder.to_owned(), backends: Mutex::default(), is_over: AtomicBool::new(false) });
         let servers: Vec<SocketAddr> = (0..SERVERS).map(|position| shared.serve(position)).collect();
@@ -75,11 +100,16 @@ impl Proxy {
         assert_eq!(request(address, 0), Some(503), "it runs, and has no server yet");
         world.with(|world| shared.connect(world));
         proxy.clients.extend(CLIENTS.map(|work_ms| {
-            let shared = Arc::clone(&shared);
+            let (shared, world, clock) = (Arc::clone(&shared), world.clone(), Arc::clone(clock));
             thread::spawn(move || {
                 (0..MOST_REQUESTS)
                     .take_while(|_| !shared.is_over.load(Relaxed))
                     .map(|_| request(address, work_ms))
+                    .inspect(|_| {
+                        clock.count_request();
+                        // The world only takes its samples when it is used.
+                        world.with(|_| ());
+                    })
                     .collect()
             })
         }));

@@ -15,6 +15,7 @@ fn account(clones: u32, lag: Duration) -> Scenario {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_cluster_is_set_up_scaled_and_released() {
     let mut account = account(0, Duration::from_millis(500));
     (account.cluster.plain, account.cluster.base) = (true, "web-1".to_owned());

@@ -1,10 +1,10 @@
 //! The program, while clients send real requests.
 
-use dropscale::simulator::{Flaw, World};
+use dropscale::simulator::{Flaw, SharedWorld};
 
-use super::haproxy::Proxy;
+use super::haproxy::{Proxy, TrafficClock};
 use super::site::TIMING;
-use crate::simulated_api::scenario;
+use crate::simulated_api::{Api, scenario};
 use crate::ssh::fleet::Fleet;
 
 const RESTART: &str = "touch ~/down; sleep 0.3; rm ~/down; echo restarted";
@@ -13,15 +13,15 @@ fn start(clones: u32) -> (Fleet, Proxy) {
     let mut account = scenario(clones, 0.4);
     // All traffic that the API knows is real.
     account.workload.base = 0.0;
-    let fleet = Fleet::of(&account);
+    let clock = TrafficClock::new();
+    let fleet = Fleet::serving(Api::serve(SharedWorld::new(&account, 1, clock.clone()).unwrap()));
     let config = std::fs::read_to_string(fleet.path("config.toml")).unwrap();
     let (cluster, timing) = (config.split("timing =").next().unwrap(), TIMING.replace("drain = 0", "drain = 3"));
-    // A trial gets about 120 requests, and far fewer on a busy machine.
-    fleet.write("config.toml", &format!("{cluster}release.min_requests = 1{timing}"));
+    fleet.write("config.toml", &format!("{cluster}{timing}"));
     for name in ["good", "faulty"] {
         fleet.api.world.with(|world| world.add_built_image(name, Flaw::None));
     }
-    let proxy = Proxy::start(&fleet.api.world, &fleet.path(""));
+    let proxy = Proxy::start(&fleet.api.world, &clock, &fleet.path(""));
     (fleet, proxy)
 }
 
@@ -57,9 +57,8 @@ fn a_plain_restart_loses_requests() {
 fn a_version_with_a_fifth_of_errors_is_taken_back() {
     let (fleet, proxy) = start(3);
     run(&fleet, &["deploy", "faulty", "--yes"], 1, "of all responses are server errors");
-    // With few requests, the errors may only be clear after more clones have the version.
-    let is_faulty = |world: &World| world.droplets().any(|droplet| world.droplet_image(droplet).name == "faulty");
-    assert_eq!((fleet.api.members().len(), fleet.api.world.with(|world| is_faulty(world))), (4, false));
+    assert_eq!(fleet.api.members(), ["base", "web001", "web002", "web003"]);
+    assert_eq!(fleet.api.requests().iter().filter(|request| *request == "POST /v2/droplets").count(), 1);
     assert!(proxy.count().1 > 0);
 }
 

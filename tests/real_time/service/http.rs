@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::{PATIENCE, SECRET, Service, TOKEN, cluster, write_private};
 use crate::launcher;
+use crate::poll;
 use crate::simulated_api::Api;
 
 /// Sends a request, such as `GET /metrics`. Returns the status and the body.
@@ -37,7 +38,7 @@ fn start(api: &Api) -> (Service, String) {
     let mut service = Service::start(api, &cluster("web", "web"), &["--listen", "127.0.0.1:0"]);
     let address = service.address();
     while get(&address, "/healthz", "").0 != 200 {
-        std::thread::yield_now();
+        poll::pause();
     }
     (service, address)
 }
@@ -217,7 +218,7 @@ fn idle_connections_block_neither_monitoring_nor_a_client_that_scales() {
         std::thread::spawn(move || get(&address, "/?op=up", &trusted()).1)
     };
     while api.droplets().len() < 3 {
-        std::thread::yield_now();
+        poll::pause();
     }
     let mut idle: Vec<TcpStream> = (0..200).map(|_| TcpStream::connect(&address).unwrap()).collect();
     for client in idle.iter_mut().step_by(2) {

@@ -18,6 +18,7 @@ use tempfile::TempDir;
 
 use crate::cloud::server::{Server, ok};
 use crate::launcher;
+use crate::poll;
 use crate::simulated_api::{Api, scenario};
 
 const TOKEN: &str = "dop_v1_0123456789abcdef";
@@ -212,7 +213,7 @@ fn the_log_file_can_be_renamed() {
     let mut service = Service::start(&api, &cluster("web", "web"), &["--log-file", file.to_str().unwrap()]);
     let wait_for = |text: &str| {
         while !fs::read_to_string(&file).unwrap_or_default().contains(text) {
-            std::thread::yield_now();
+            poll::pause();
         }
     };
     wait_for(" INFO  Started dropscale ");
@@ -270,7 +271,7 @@ fn systemd_gets_the_state_and_can_reload_the_configuration() {
     service.wait_for("Reloaded the configuration");
     assert_eq!(service.wait_for("no droplet has the tag \"new\"")["cluster"], "new");
     while api.droplets().len() < 2 {
-        std::thread::yield_now();
+        poll::pause();
     }
     service.stop();
 }
@@ -286,7 +287,7 @@ fn a_changed_configuration_applies_by_itself() {
     service.wait_for("Reload or restart dropscale to use the new clusters.web.tag");
     service.wait_for("The changed configuration applies now");
     while api.droplets().len() < 2 {
-        std::thread::yield_now();
+        poll::pause();
     }
     service.stop();
 }
@@ -313,7 +314,7 @@ fn an_interrupted_operation_is_logged_and_can_be_continued() {
     service.wait_for("Scale-up started");
     let is_polled = || api.requests().contains(&format!("GET /v2/droplets/{}", api.id("web002")));
     while !(api.droplets().len() == 3 && is_polled()) {
-        std::thread::yield_now();
+        poll::pause();
     }
     let lines = service.stop();
     let text = "Unfinished: scaling up of web, droplet web002";
@@ -340,12 +341,12 @@ fn a_receiver_that_fails_twice_gets_each_notification_once() {
     let line = service.wait_for("Cannot notify webhook 127.0.0.1 (HTTP 500)");
     assert_eq!(line["level"], "warn");
     while receiver.lines().len() < 3 {
-        std::thread::yield_now();
+        poll::pause();
     }
     // Several more refreshes fail.
     let failed = api.requests().len();
     while api.requests().len() < failed + 2 {
-        std::thread::yield_now();
+        poll::pause();
     }
     service.stop();
     let bodies: Vec<Value> = receiver.asked().iter().map(|asked| serde_json::from_str(&asked.body).unwrap()).collect();
@@ -362,7 +363,7 @@ fn a_heartbeat_says_that_the_service_works() {
     let config = format!("[[notify]]\nheartbeat = '{}/ping-secret'\n{}", receiver.address, cluster("web", "web"));
     let service = Service::start(&api, &config, &[]);
     while receiver.lines().is_empty() {
-        std::thread::yield_now();
+        poll::pause();
     }
     service.stop();
     assert!(receiver.lines()[0].starts_with("GET /ping-secret"), "{:?}", receiver.lines());
@@ -387,7 +388,7 @@ fn an_invalid_configuration_shows_in_the_status_and_is_notified_until_it_is_corr
     }
     let deadline = Instant::now() + PATIENCE;
     while receiver.asked().len() < 2 && Instant::now() < deadline {
-        std::thread::yield_now();
+        poll::pause();
     }
     let events =
         receiver.asked().into_iter().map(|asked| serde_json::from_str::<Value>(&asked.body).unwrap()["event"].clone());

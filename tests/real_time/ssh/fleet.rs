@@ -53,6 +53,10 @@ impl Fleet {
     }
 
     pub fn of(scenario: &dropscale::simulator::Scenario) -> Self {
+        Self::serving(Api::of(scenario))
+    }
+
+    pub fn serving(api: Api) -> Self {
         assert!(Path::new(SSHD).exists(), "sshd is missing");
         // As root, `sshd` needs the folder that its service creates.
         if rustix::process::geteuid().is_root() {
@@ -61,7 +65,7 @@ impl Fleet {
         // The paths of sockets must be short.
         let folder = tempfile::tempdir_in("/tmp").unwrap();
         let connections = Arc::new(Mutex::new(Some(Connections::default())));
-        let mut fleet = Self { api: Api::of(scenario), folder, ports: Vec::new(), connections };
+        let mut fleet = Self { api, folder, ports: Vec::new(), connections };
         fleet.create_key("key");
         fleet.create_key("host_key");
         let mut hosts = String::new();
@@ -202,11 +206,7 @@ impl Fleet {
     }
 
     pub fn spawn(&self, arguments: &[&str]) -> Running {
-        let (reader, writer) = io::pipe().unwrap();
-        let child = self.command(arguments).stdout(writer.try_clone().unwrap()).stderr(writer).spawn().unwrap();
-        let (sender, lines) = mpsc::channel();
-        thread::spawn(move || BufReader::new(reader).lines().try_for_each(|line| sender.send(line.unwrap())));
-        Running { child, lines, seen: Vec::new() }
+        Running::start(self.command(arguments))
     }
 
     pub fn in_terminal(&self, arguments: &[&str]) -> Pty {
@@ -252,6 +252,14 @@ pub struct Running {
 }
 
 impl Running {
+    pub fn start(mut command: Command) -> Self {
+        let (reader, writer) = io::pipe().unwrap();
+        let child = command.stdout(writer.try_clone().unwrap()).stderr(writer).spawn().unwrap();
+        let (sender, lines) = mpsc::channel();
+        thread::spawn(move || BufReader::new(reader).lines().try_for_each(|line| sender.send(line.unwrap())));
+        Self { child, lines, seen: Vec::new() }
+    }
+
     /// Waits until it has printed a text.
     #[track_caller]
     pub fn expect(&mut self, text: &str) {

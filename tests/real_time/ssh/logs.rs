@@ -7,7 +7,8 @@ use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
-use super::fleet::{Fleet, LATER};
+use super::fleet::{Fleet, LATER, Running};
+use crate::launcher;
 
 fn append(fleet: &Fleet, name: &str, text: &str) {
     let mut file = OpenOptions::new().append(true).open(fleet.path(name).join("app.log")).unwrap();
@@ -16,7 +17,7 @@ fn append(fleet: &Fleet, name: &str, text: &str) {
 
 #[test]
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
-fn files_in_different_time_zones_are_printed_in_utc() {
+fn files_in_different_time_zones_are_merged_by_utc() {
     let fleet = Fleet::start(1);
     let line = |seconds, hours, text| {
         let at = Timestamp::now() - SignedDuration::from_secs(seconds);
@@ -25,11 +26,13 @@ fn files_in_different_time_zones_are_printed_in_utc() {
     fleet.write("base/app.log", &(line(900, 9, "old") + &line(40, 9, "one") + &line(10, 9, "four\x1b]0;")));
     fleet.write("web001/app.log", &line(20, -5, "three"));
     fleet.write("web001/it's $new.log", &(line(30, 0, "ERROR two") + "  at main\n"));
+    // The first lines only wait a second for a login. So neither droplet reads its log before the other has logged in.
+    for (name, other) in [("base", "web001"), ("web001", "base")] {
+        let wait = format!("touch ~/is-in; until [ -e ~/../{other}/is-in ]; do sleep 0.05; done");
+        fleet.write_program(&format!("{name}/tail"), &format!("{wait}; PATH=/usr/bin:/bin exec tail \"$@\""));
+    }
     let (code, out, err) = fleet.run(&["logs"]);
-    let mut lines: Vec<(&str, &str)> = out.lines().map(|line| line.split_once("Z ").unwrap()).collect();
-    // A login can take more than a second longer than the other. The wait for it is tested in virtual time.
-    lines.sort_by_key(|(time, _)| *time);
-    let lines: Vec<&str> = lines.into_iter().map(|(_, text)| text).collect();
+    let lines: Vec<&str> = out.lines().map(|line| line.split_once("Z ").unwrap().1).collect();
     let expected = [
         "base   app.log: one",
         "web001 it's $new.log: ERROR two",
@@ -160,4 +163,16 @@ fn a_journal_that_fails_is_no_success() {
     fleet.write_program("base/journalctl", "case $* in *--since*) echo damaged >&2; exit 4;; *) echo x;; esac");
     let (code, _, err) = fleet.run(&["logs", "--unit", "shop"]);
     assert!(code == 1 && err.contains("damaged") && err.contains("exit code 4"), "{err}");
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn more_droplets_are_followed_than_the_soft_limit_of_open_files_allows() {
+    let fleet = Fleet::start(7);
+    for name in fleet.api.droplets() {
+        append(&fleet, &name, &format!("hello from {name}"));
+    }
+    let mut logs = Running::start(launcher::after_shell("ulimit -Sn 24", &fleet.command(&["logs", "--follow"])));
+    fleet.api.droplets().iter().for_each(|name| logs.expect(&format!("hello from {name}")));
+    assert!(!logs.seen.concat().contains("open files"), "{:#?}", logs.seen);
 }

@@ -50,6 +50,8 @@ pub fn builder(command: &Command) -> CommandBuilder {
     let mut builder = CommandBuilder::new(command.get_program());
     builder.args(command.get_args());
     builder.env_clear();
+    // Otherwise it would be the home folder, which may not exist.
+    builder.cwd(command.get_current_dir().unwrap_or(Path::new("/")));
     command
         .get_envs()
         .filter_map(|(name, value)| Some((name, value?)))
