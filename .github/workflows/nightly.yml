@@ -16,6 +16,7 @@ jobs:
         script:
           - .ci/nightly seeds
           - .ci/nightly long
+          - .ci/nightly library
           # Advisories appear without a change on our side.
           - .ci/deny advisories
     name: ${{ matrix.script }}
@@ -23,5 +24,8 @@ jobs:
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
+        with:
+          # The last release is built from the history.
+          fetch-depth: 0
       - run: .ci/install-rust stable
       - run: ${{ matrix.script }}
