@@ -196,7 +196,7 @@ async fn the_machine_that_continues_a_release_can_be_killed_too() {
     two_machines_are_killed(9).await;
 }
 
-/// `cargo test --test main -- --ignored any_two_machines`
+/// `DROPSCALE_TEST_CASES=all cargo test -- --ignored any_two_machines`
 #[tokio::test(start_paused = true)]
 #[ignore = "takes minutes"]
 async fn any_two_machines_of_a_release_can_be_killed() {
@@ -283,7 +283,7 @@ async fn a_release_ends_whatever_change_fails() {
     every_change_fails(7).await;
 }
 
-/// `cargo test --test main -- --ignored every_change_of_a_release`
+/// `DROPSCALE_TEST_CASES=all cargo test -- --ignored every_change_of_a_release`
 #[tokio::test(start_paused = true)]
 #[ignore = "every seventh change is enough for each day"]
 async fn every_change_of_a_release_can_fail() {

@@ -77,7 +77,7 @@ async fn release_beside_the_service(clones: u32, lag_s: u32) -> String {
     row
 }
 
-/// `cargo test --test main -- --nocapture fits_the_request_limits`
+/// `DROPSCALE_TEST_CASES=all cargo test -- --include-ignored --nocapture fits_the_request_limits`
 #[tokio::test(start_paused = true)]
 async fn a_release_fits_the_request_limits_while_scaling_goes_on() {
     println!("| clones | lag | time | requests | busiest minute | busiest hour |");

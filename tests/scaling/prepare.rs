@@ -1,4 +1,4 @@
-//! `clone.prepare` in virtual time. `ssh::deploy` runs it on real servers.
+//! `clone.prepare` in virtual time. `real_time::ssh::prepare` runs it on real servers.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};

@@ -177,7 +177,7 @@ async fn without_ssh_the_ordinary_rule_works_with_a_notice() {
 
 #[tokio::test(start_paused = true)]
 async fn a_day_of_steady_traffic_has_at_most_three_changes() {
-    let changes = changes_in_a_day(57, "").await;
+    let changes = changes_in(MINUTE * small_or_full(20, 24 * 60), 57, "").await;
     assert!(changes <= 3, "{changes}");
 }
 
@@ -186,14 +186,14 @@ async fn a_day_of_steady_traffic_has_at_most_three_changes() {
 #[ignore = "takes minutes"]
 async fn a_day_of_steady_traffic_has_at_most_three_changes_with_the_forecast() {
     for cpu in [76, 80, 83] {
-        let changes = changes_in_a_day(cpu, "forecast = 'full'").await;
+        let changes = changes_in(MINUTE * 24 * 60, cpu, "forecast = 'full'").await;
         println!("CPU {cpu}%: {changes} changes");
         assert!(changes <= 3);
     }
 }
 
-async fn changes_in_a_day(cpu: u32, settings: &str) -> u64 {
+async fn changes_in(time: Duration, cpu: u32, settings: &str) -> u64 {
     let stage = steady(cpu, &format!("max = 20\nfast_path = true\n{settings}"), Reach::All).await;
-    sleep(MINUTE * small_or_full(20, 24 * 60)).await;
+    sleep(time).await;
     stage.cluster().operation_counts.values().sum()
 }

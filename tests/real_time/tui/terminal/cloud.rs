@@ -120,7 +120,7 @@ fn autoscaling_continues(unread: Duration, clones: usize) {
 }
 
 #[test]
-#[ignore = "half a minute of real time: cargo test --test main -- --ignored half_a_minute"]
+#[ignore = "half a minute of real time: cargo test -- --ignored half_a_minute"]
 fn scaling_continues_while_the_terminal_does_not_read_for_half_a_minute() {
     autoscaling_continues(Duration::from_secs(30), 2);
 }

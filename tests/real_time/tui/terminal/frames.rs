@@ -21,7 +21,7 @@ fn nothing_is_written_when_nothing_changed() {
 }
 
 #[test]
-#[ignore = "ten seconds of real time: cargo test --test main -- --ignored ten_seconds"]
+#[ignore = "ten seconds of real time: cargo test -- --ignored ten_seconds"]
 fn nothing_is_written_for_ten_seconds_when_nothing_changed() {
     let (mut pty, _journal) = start(Role::Ageing);
     pty.expect("web-base");
@@ -154,7 +154,7 @@ fn any_size_is_drawn() {
 }
 
 #[test]
-#[ignore = "30,000 sizes, several minutes: cargo test --test main -- --ignored every_single_size"]
+#[ignore = "30,000 sizes, several minutes: cargo test -- --ignored every_single_size"]
 fn every_single_size_is_drawn() {
     let (mut pty, _journal) = start(Role::Restless);
     check_sizes(&mut pty, (1..=300).flat_map(|width| (1..=100).map(move |height| (width, height))));
