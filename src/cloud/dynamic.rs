@@ -1,5 +1,7 @@
 //! [`Cloud`] as a trait object. Code that is generic over the cloud would be compiled again for each one, and in every test.
 
+#![expect(clippy::elidable_lifetime_names, reason = "the requests with borrowed arguments need the name")]
+
 use std::sync::Arc;
 
 use futures::future::BoxFuture;

@@ -11,8 +11,7 @@ use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::json;
 use crate::program::session::Session;
-use crate::worker::ClusterController;
-use crate::worker::Evaluation;
+use crate::worker::{ClusterController, Evaluation};
 
 /// Runs the command.
 pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {

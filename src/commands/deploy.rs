@@ -18,8 +18,7 @@ use crate::release::{Deployment, ReleaseProgress, Rollout, describe_end, unused_
 use crate::scaling::{Change, OperationKind, Plan, PlannedDroplets};
 use crate::setup::{SetupError, SnapshotTaker};
 use crate::text::capitalize;
-use crate::worker::cancelled_by;
-use crate::worker::{ReleaseEnd, ReleaseError};
+use crate::worker::{ReleaseEnd, ReleaseError, cancelled_by};
 
 /// The arguments of `deploy`.
 #[derive(Debug, Clone, Default, Args)]

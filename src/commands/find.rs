@@ -103,7 +103,7 @@ pub fn refreshes<'a>(
         loop {
             sleep(delay).await;
             let result = match &mut observer {
-                Some(observer) => Box::pin(observer.observe()).await,
+                Some(observer) => observer.observe().await,
                 None => Box::pin(subject.read(true)).await,
             };
             let error = match result {

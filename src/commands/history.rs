@@ -242,7 +242,7 @@ async fn read_cloud(
     let mut releases = Ok(Vec::new());
     if tags.iter().any(|tag| ReleaseRecord::parse(&spec.clone_prefix, &tag.name).is_some()) {
         let mut observer = ClusterObserver::new(client, Arc::clone(spec), MetricSelection::default());
-        releases = in_time(Box::pin(observer.read())).await.map(|observation| PastRelease::all(&observation));
+        releases = in_time(observer.read()).await.map(|observation| PastRelease::all(&observation));
     }
     Ok(CloudHistory {
         account: account.ok().and_then(|account| account.id),

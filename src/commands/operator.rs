@@ -13,8 +13,7 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::session::Session;
 use crate::program::signals::{ABANDONED, Signals};
 use crate::scaling::{Change, CloneProgress, OperationKind, OperationState, Order, Outcome, Phase, Reporter};
-use crate::worker::ClusterController;
-use crate::worker::{Driver, Evaluation, Halt};
+use crate::worker::{ClusterController, Driver, Evaluation, Halt};
 
 const STOPPED_CREATION: &str = "exited while DigitalOcean was still creating the clone";
 const STOPPED_REMOVAL: &str = "exited before the removal was complete. `dropscale doctor --fix` continues it";

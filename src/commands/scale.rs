@@ -22,8 +22,7 @@ use crate::scaling::{
     Change, Intent, OperationKind, OperationState, Order, Outcome, Plan, PlanOptions, Reporter, Selection,
     change_to_count, has_unfinished,
 };
-use crate::worker::ClusterController;
-use crate::worker::Evaluation;
+use crate::worker::{ClusterController, Evaluation};
 
 /// The arguments of `up`.
 #[derive(Debug, Clone, Default, Args)]

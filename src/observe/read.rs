@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
-use futures::future::{self, OptionFuture};
+use futures::future::{self, BoxFuture, OptionFuture};
 
 use super::assemble::{assemble, read_release};
 use super::trial::Unread;
@@ -29,7 +28,7 @@ impl ClusterObserver {
             let leaving = OptionFuture::from(is_search_due.then(|| cloud.droplets(&leaving_tag)));
             let resolved = Box::pin(self.names.resolve(&*cloud, &spec));
             let tags =
-                OptionFuture::from(self.tags.is_due(cloud.clock().now()).then(|| self.tags.try_read(&*cloud, &spec)));
+                OptionFuture::from(self.tags.is_due(cloud.clock().now()).then(|| self.tags.try_read(&cloud, &spec)));
             let (droplets, leaving, resolved, tags) = future::join4(droplets, leaving, resolved, tags).await;
             let mut droplets = droplets?;
             if let Some(leaving) = leaving.transpose()? {
@@ -41,7 +40,7 @@ impl ClusterObserver {
             self.is_large = droplets.len() > Observation::DROPLETS_PER_REQUEST;
             let resolved = resolved?;
             if self.tags.compare(&droplets, &spec) && tags.is_none() {
-                self.tags.try_read(&*cloud, &spec).await;
+                self.tags.try_read(&cloud, &spec).await;
             }
             let mut observation = assemble(&spec, cloud.clock().now(), droplets, resolved);
             if !self.tags.is_known() && may_have_lost_release(&observation) {

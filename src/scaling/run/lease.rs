@@ -11,8 +11,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::cloud::ConsistentCloud;
-use crate::cloud::{CloudError, DynCloud};
+use crate::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::cluster::{ClusterSpec, DropletId, FailureClass, Lock, Nonce, Problem, elapsed, is_unknown_tag};
 use crate::scaling::result::Stop;
 use crate::scaling::{Phase, Refusal};
