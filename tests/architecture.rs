@@ -92,6 +92,13 @@ fn the_pure_modules_have_no_clock_and_no_io() {
     }
 }
 
+#[test]
+fn only_the_launcher_starts_the_binary() {
+    let variable = concat!("CARGO_BIN_EXE", "_dropscale");
+    let starters = sources(&root().join("tests")).into_iter().filter(|(_, text)| text.contains(variable));
+    assert_eq!(starters.map(|(path, _)| path).collect::<Vec<_>>(), [root().join("tests/real_time/launcher.rs")]);
+}
+
 /// All code there is.
 pub fn code() -> String {
     ["src", "tests"].iter().flat_map(|folder| sources(&root().join(folder))).map(|(_, text)| text).collect()

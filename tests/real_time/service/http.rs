@@ -9,9 +9,8 @@ use dropscale::simulator::{ApiError, ApiFault};
 use serde_json::{Value, json};
 
 use super::{PATIENCE, SECRET, Service, TOKEN, cluster, write_private};
-use crate::launcher;
-use crate::poll;
 use crate::simulated_api::Api;
+use crate::{launcher, poll};
 
 /// Sends a request, such as `GET /metrics`. Returns the status and the body.
 fn send(address: &str, request: &str, headers: &str, body: &str) -> (u16, String) {

@@ -17,9 +17,8 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::cloud::server::{Server, ok};
-use crate::launcher;
-use crate::poll;
 use crate::simulated_api::{Api, scenario};
+use crate::{launcher, poll};
 
 const TOKEN: &str = "dop_v1_0123456789abcdef";
 const SECRET: &str = "0123456789abcdef";

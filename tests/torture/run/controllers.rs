@@ -180,7 +180,7 @@ impl Living {
         let cluster = ClusterSetup { spec: Arc::new(spec), policy: self.policy(), auto: true };
         let setup = Setup { focus: None, range: Duration::ZERO, ..Setup::new(vec![cluster], self.nonces()) };
         let _worker = start(self.cloud(), setup);
-        pending().await
+        pending::<()>().await;
     }
 
     async fn timer(&mut self) {
