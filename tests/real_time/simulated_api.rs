@@ -1,24 +1,20 @@
 //! The simulated DigitalOcean API on a local port, for tests that run the program.
 
 use std::cell::Cell;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use dropscale::cloud::{Clock, SystemClock};
 use dropscale::simulator::{Scenario, SharedWorld, World, http};
 use jiff::{SignedDuration, Timestamp};
 use regex::Regex;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
-use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
 use crate::request_log;
 pub use crate::shared::{changes, scenario};
-
-/// Runs the servers of all tests.
-static RUNTIME: LazyLock<Runtime> =
-    LazyLock::new(|| tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap());
 
 /// A clock that only moves when a test advances it.
 #[derive(Debug)]
@@ -84,15 +80,19 @@ impl Api {
 
     /// Serves an account and records all requests.
     pub fn serve(world: SharedWorld) -> Self {
+        raise_limit_of_open_files();
         world.with(World::keep_log);
-        // On a separate thread, since the caller may be asynchronous.
-        let listener = std::thread::spawn(|| RUNTIME.block_on(TcpListener::bind("127.0.0.1:0")).unwrap());
-        let listener = listener.join().unwrap();
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        listener.set_nonblocking(true).unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let (shutdown, is_shut_down) = oneshot::channel::<()>();
-        RUNTIME.spawn(http::serve(world.clone(), listener, async move {
-            let _ = is_shut_down.await;
-        }));
+        let served = world.clone();
+        // On a thread of its own, so that no request waits for those of another test.
+        std::thread::spawn(move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            let shutdown = async move { drop(is_shut_down.await) };
+            runtime.block_on(async { http::serve(served, TcpListener::from_std(listener).unwrap(), shutdown).await })
+        });
         Self { url, world, _shutdown: shutdown }
     }
 
@@ -140,6 +140,13 @@ impl Api {
     pub fn is_unchanged(&self) -> bool {
         changes(self.requests()).is_empty()
     }
+}
+
+/// The servers of many tests run at once, and macOS only allows 256 files unless a program asks for more.
+fn raise_limit_of_open_files() {
+    let limit = getrlimit(Resource::Nofile);
+    let wanted = limit.maximum.map_or(8192, |hard| hard.min(8192));
+    setrlimit(Resource::Nofile, Rlimit { current: limit.current.map(|soft| soft.max(wanted)), ..limit }).unwrap();
 }
 
 /// Only changes are recorded, without their numbers: the rest depends on the clock.
