@@ -383,6 +383,13 @@ impl Observation {
         known.max_by(|a, b| a.1.total_cmp(&b.1))
     }
 
+    /// Returns when a droplet has first booted. The API's time of creation is that of the request, which can be half an hour earlier.
+    /// All clones are taken to have needed as long as the newest one.
+    pub(crate) fn booted_at(&self, member: &Member) -> Timestamp {
+        let creation = self.creation_time.filter(|_| member.role == Role::Clone).unwrap_or_default();
+        member.droplet.created_at.checked_add(creation).unwrap_or(member.droplet.created_at)
+    }
+
     /// The size with this slug, if it is known.
     pub(crate) fn size(&self, slug: &str) -> Option<&Size> {
         let of_members = self.members.iter().map(|member| &member.droplet.size);

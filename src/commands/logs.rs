@@ -76,7 +76,7 @@ pub async fn run(
     if args.on.is_empty() && observation.last_scaled_at().is_some_and(|at| at > query.since) {
         console.note(&format!("The cluster was scaled in this period. {REMOVED}"));
     }
-    let outliers = Outliers::new(&observation.members, observation.at, subject.policy().stale_after);
+    let outliers = Outliers::of(&observation, subject.policy().stale_after);
     let mut collector = Collector::new(Arc::new(subject.config().ssh.clone()), query);
     let mut printer = LogPrinter { console, name_width: 0, failing: BTreeSet::new(), left_out: 0, is_empty: true };
     let later = refreshes(subject, &observation, console).take(if args.follow { usize::MAX } else { 0 });

@@ -38,7 +38,7 @@ pub async fn run(args: &SshArgs, subject: Subject<'_>, is_dry_run: bool, console
 
 async fn choose_sickest(subject: Subject<'_>, console: Console) -> Result<Droplet, Failure> {
     let observation = subject.observe_symptoms().await?;
-    let outliers = Outliers::new(&observation.members, observation.at, subject.policy().stale_after);
+    let outliers = Outliers::of(&observation, subject.policy().stale_after);
     let mut members = outliers.sickest_first(&observation.members).into_iter();
     let member = members.find(|member| check_running(&member.droplet).is_ok());
     let member = member.ok_or_else(|| Failure::new(Exit::Failed, "no droplet is running. See `dropscale status`"))?;

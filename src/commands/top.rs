@@ -45,7 +45,7 @@ pub async fn run(args: &TopArgs, subject: Subject<'_>, console: Console) -> Resu
         return watch(sampler, observation, subject, console).await;
     }
     let (mut timeline, mut finished) = (Timeline::default(), BTreeMap::<DropletId, TopRow>::new());
-    let outliers = Outliers::new(&observation.members, observation.at, subject.policy().stale_after);
+    let outliers = Outliers::of(&observation, subject.policy().stale_after);
     console.progress("Connecting …");
     // In a large cluster, each finished droplet makes room for another one.
     while finished.len() < observation.count() {
@@ -74,7 +74,7 @@ async fn watch(
         console.warn(&format!("reading {MAX_STREAMS} of {} droplets, the sickest first", observation.count()));
         observation = subject.observe_symptoms().await?;
     }
-    let outliers = Outliers::new(&observation.members, observation.at, subject.policy().stale_after);
+    let outliers = Outliers::of(&observation, subject.policy().stale_after);
     let (mut timeline, mut later) = (Timeline::default(), pin!(refreshes(subject, &observation, console)));
     loop {
         sampler.set_members(&observation.members, &[], &outliers);

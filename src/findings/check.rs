@@ -53,7 +53,11 @@ pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
 pub(crate) fn watched_findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Finding> {
     let of_droplet = |member: &Member| {
         let droplet = &member.droplet;
-        let kinds = [check_serving(member, observation, spec), check_metrics(member, spec), check_disk(member, policy)];
+        let kinds = [
+            check_serving(member, observation, spec),
+            check_metrics(member, observation, spec),
+            check_disk(member, policy),
+        ];
         let finding = |kind| {
             let command = match kind {
                 FindingKind::Off => Some(power_on_command(droplet.id)),
@@ -209,7 +213,7 @@ fn check_settled(member: &Member, observation: &Observation, spec: &ClusterSpec,
     let kinds = [
         foreign_operation_tag(droplet),
         check_serving(member, observation, spec),
-        check_metrics(member, spec),
+        check_metrics(member, observation, spec),
         check_disk(member, policy),
         (member.role == Role::Guest).then_some(FindingKind::Guest),
         (observation.releasing.is_none() && observation.is_outdated(member, spec)).then_some(FindingKind::Outdated),
@@ -276,7 +280,7 @@ fn has_other_version(member: &Member, observation: &Observation, spec: &ClusterS
 
 /// Returns why a droplet gets no traffic.
 fn check_serving(member: &Member, observation: &Observation, spec: &ClusterSpec) -> Option<FindingKind> {
-    let age = elapsed(member.droplet.created_at, observation.at);
+    let age = elapsed(observation.booted_at(member), observation.at);
     let unhealthy = || {
         // A new droplet fails the check until it has booted.
         let is_failing = member.health == Health::Unhealthy && age > spec.timing.boot + spec.timing.health_known();
@@ -291,7 +295,9 @@ fn check_serving(member: &Member, observation: &Observation, spec: &ClusterSpec)
     match member.stage() {
         Stage::InService => unhealthy(),
         Stage::Off => Some(FindingKind::Off),
-        Stage::Out(Absence::New) => (age > spec.timing.boot).then_some(FindingKind::NeverActive),
+        Stage::Out(Absence::New) => {
+            (elapsed(member.droplet.created_at, observation.at) > spec.timing.boot).then_some(FindingKind::NeverActive)
+        }
         Stage::Out(Absence::TakenOut) => detached(FindingKind::TakenOut),
         Stage::Out(Absence::Stray) => detached(FindingKind::Detached),
         Stage::Out(Absence::Rolling | Absence::UnknownStatus)
@@ -304,12 +310,12 @@ fn check_serving(member: &Member, observation: &Observation, spec: &ClusterSpec)
 }
 
 /// Checks whether the droplet's agent had stopped sending metrics when they were last fetched.
-fn check_metrics(member: &Member, spec: &ClusterSpec) -> Option<FindingKind> {
+fn check_metrics(member: &Member, observation: &Observation, spec: &ClusterSpec) -> Option<FindingKind> {
     let droplet = &member.droplet;
     let max_silence = spec.timing.metrics_silent;
     let fetched_at = member.metrics_fetched_at?;
     let silent_for = member.last_sample.map(|at| elapsed(at, fetched_at));
-    let age = elapsed(droplet.created_at, fetched_at);
+    let age = elapsed(observation.booted_at(member), fetched_at);
     let is_silent =
         droplet.status == DropletStatus::Active && age > max_silence && silent_for.unwrap_or(age) > max_silence;
     is_silent.then_some(FindingKind::NoMetrics { silent_for })

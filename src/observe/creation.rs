@@ -3,7 +3,23 @@
 use std::time::Duration;
 
 use crate::cloud::DynCloud;
-use crate::cluster::{DropletId, DropletStatus, Member, Observation, Role, elapsed};
+use crate::cluster::{ClusterSpec, DropletId, DropletStatus, Health, Member, Observation, Role, elapsed};
+
+/// Returns true if a clone would be judged too early without it: a slow creation makes a clone look older than it is.
+pub(super) fn matters(observation: &Observation, spec: &ClusterSpec) -> bool {
+    let is_suspect = |clone: &Member| {
+        let is_silent = clone.metrics_fetched_at.is_some() && clone.last_sample.is_none();
+        let is_due =
+            elapsed(clone.droplet.created_at, observation.at) > spec.timing.boot.min(spec.timing.metrics_silent);
+        clone.role == Role::Clone && is_due && (is_silent || clone.health == Health::Unhealthy)
+    };
+    has_new_workers(observation, spec) || observation.members.iter().any(is_suspect)
+}
+
+/// Returns true if a release has workers on trial, which lasts for a time after their boot.
+pub(super) fn has_new_workers(observation: &Observation, spec: &ClusterSpec) -> bool {
+    !spec.has_load_balancer() && observation.replacements().next().is_some()
+}
 
 /// The last known duration, and the clone that it was read from.
 #[derive(Debug, Clone, Copy, Default)]

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 
 use super::health::HealthChecks;
 use super::job::{Fetched, Job, Span};
-use super::{ClusterObserver, MetricSelection, PARALLEL_REQUESTS, convert, job, load, schedule};
+use super::{ClusterObserver, MetricSelection, PARALLEL_REQUESTS, convert, creation, job, load, schedule};
 use crate::cloud::{CloudError, DynCloud};
 use crate::cluster::{Droplet, LoadSample, Member, Metric, Observation, Problem, Reading, Responses, Scope, elapsed};
 use crate::policy::FORECAST_RANGE;
@@ -30,9 +30,6 @@ impl ClusterObserver {
     }
 
     pub(super) async fn measure(&mut self, mut observation: Observation) -> Result<Observation, CloudError> {
-        if self.selection.has_forecast || observation.being_created().next().is_some() {
-            observation.creation_time = self.creation_time.read(&*self.cloud, &observation).await;
-        }
         let mut jobs = self.schedule.due(&mut observation, &self.selection, &self.spec.timing, self.cloud.usage());
         self.memory.request(&mut jobs, &observation);
         let now = observation.at;
@@ -74,6 +71,10 @@ impl ClusterObserver {
             self.samples.fill_in_idle_times(until);
         }
         self.fill_in(&mut observation);
+        let is_shown = self.selection.has_forecast || observation.being_created().next().is_some();
+        if is_shown || creation::matters(&observation, &self.spec) {
+            observation.creation_time = self.creation_time.read(&*self.cloud, &observation).await;
+        }
         if let Err(unread) = Box::pin(self.trial.fill_in(&*self.cloud, &mut observation, &self.spec)).await {
             observation.problems.push(unread.problem());
         }

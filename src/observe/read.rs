@@ -8,7 +8,7 @@ use futures::future::{self, BoxFuture, OptionFuture};
 
 use super::assemble::{assemble, read_release};
 use super::trial::Unread;
-use super::{ClusterObserver, health, resolve, trial};
+use super::{ClusterObserver, creation, health, resolve, trial};
 use crate::cloud::{CloudError, DynCloud, Window};
 use crate::cluster::{
     ClusterSpec, Droplet, DropletId, Health, LostTags, Member, Observation, Role, Stage, elapsed, legacy,
@@ -109,6 +109,9 @@ impl ClusterObserver {
                 Err(_) => {}
             }
             self.fill_in_health(&mut observation);
+        }
+        if creation::has_new_workers(&observation, &self.spec) {
+            observation.creation_time = self.creation_time.read(&*self.cloud, &observation).await;
         }
         if observation.require_intake(&self.spec).is_ok() {
             match Box::pin(self.trial.fill_in(&*self.cloud, &mut observation, &self.spec)).await {

@@ -177,7 +177,7 @@ impl TrialReader {
 /// Without a load balancer, a new droplet has passed one check for each step since its preparation: the first failure would have rejected it.
 fn own_trial(observation: &Observation, spec: &ClusterSpec) -> Trial {
     let passed = |new: &Member| {
-        let age = elapsed(new.droplet.created_at, observation.at).saturating_sub(observation.preparation_time());
+        let age = elapsed(observation.booted_at(new), observation.at).saturating_sub(observation.preparation_time());
         let steps = age.as_millis() / spec.timing.metrics_step.as_millis().max(1);
         (new.droplet.id, usize::try_from(steps).unwrap_or(usize::MAX))
     };

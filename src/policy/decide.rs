@@ -276,7 +276,7 @@ fn explain_missing_data(
         observation.last_scaled_at().and_then(|at| at.checked_add(window).ok()).filter(|end| *end > now);
     let expected_by = |member: &&Member| {
         let is_sending = member.last_sample.is_some_and(|at| elapsed(at, now) <= silence);
-        let first_sample = member.droplet.created_at.checked_add(silence).ok().filter(|end| *end > now);
+        let first_sample = observation.booted_at(member).checked_add(silence).ok().filter(|end| *end > now);
         after_scaling.filter(|_| is_sending).or(first_sample)
     };
     let expected: Option<Vec<Timestamp>> = droplets.iter().map(expected_by).collect();

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::{Droplet, DropletId, DropletStatus, Health, Member, Role, Size, Timing, elapsed};
+use crate::cluster::{Droplet, DropletId, DropletStatus, Health, Member, Observation, Role, Size, Timing, elapsed};
 use crate::findings::Level;
 use crate::live::StoredSample;
 use crate::logs::LastLines;
@@ -78,9 +78,9 @@ pub enum LaneState {
 }
 
 impl LaneState {
-    pub(super) fn of(member: &Member, timing: &Timing, now: Timestamp) -> Self {
+    pub(super) fn of(member: &Member, timing: &Timing, seen: &Observation) -> Self {
         // The last known check of a new droplet may be from its boot.
-        let is_new = elapsed(member.droplet.created_at, now) <= timing.boot + timing.health_known();
+        let is_new = elapsed(seen.booted_at(member), seen.at) <= timing.boot + timing.health_known();
         match member.health_now() {
             Health::Unhealthy if !is_new => Self::Failing,
             _ if member.serves() => Self::Serving,

@@ -64,11 +64,7 @@ pub fn record_live(
                     live.odd.values().map(|(_, text)| text.clone()).collect::<BTreeSet<_>>().into_iter().collect(),
                 );
             } else {
-                sampler.set_members(
-                    &seen.members,
-                    &[],
-                    &Outliers::new(&seen.members, seen.at, cluster.policy.stale_after),
-                );
+                sampler.set_members(&seen.members, &[], &Outliers::of(seen, cluster.policy.stale_after));
             }
         }
     });

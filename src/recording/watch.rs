@@ -66,7 +66,7 @@ impl StateRecorder {
         let at = seen.at.as_second();
         let mut droplets = BTreeMap::<LaneState, Vec<u64>>::new();
         for member in &seen.members {
-            droplets.entry(LaneState::of(member, &cluster.spec.timing, seen.at)).or_default().push(member.droplet.id.0);
+            droplets.entry(LaneState::of(member, &cluster.spec.timing, seen)).or_default().push(member.droplet.id.0);
         }
         if self.refresh.as_ref().is_some_and(|last| last.droplets == droplets && at - last.at < REFRESH_INTERVAL_S) {
             return;

@@ -17,7 +17,7 @@ pub(crate) const JUDGED_STEPS: u32 = 60;
 /// A value that is higher by this factor is worth a remark.
 const WORSE: f64 = 1.25;
 
-/// After this time, a droplet has failed if only the health of others is reported. Restoring a large snapshot takes up to half an hour.
+/// This long after its boot, a droplet has failed if only the health of others is reported.
 const LONGEST_TRIAL_S: u64 = 3600;
 
 /// Describes in what the new droplets are clearly worse than the others. That alone does not reject their version.
@@ -98,7 +98,7 @@ impl Rollout<'_> {
     /// Returns whether a new droplet is healthy, or `None` as long as that is unknown.
     pub(super) fn check_health(&self, new: &Member, is_proven: bool) -> Option<Result<(), ReleaseFailure>> {
         let name = || new.droplet.name.clone();
-        let age = elapsed(new.droplet.created_at, self.observation.at);
+        let age = elapsed(self.observation.booted_at(new), self.observation.at);
         let is_late = age.saturating_sub(self.observation.preparation_time()).as_secs() > LONGEST_TRIAL_S;
         let has_no_check = !self.spec.has_load_balancer() && self.spec.clone.check.is_empty();
         let was_reported = self.spec.has_load_balancer() && passed_checks(new, self.observation) > 0;

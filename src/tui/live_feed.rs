@@ -81,7 +81,7 @@ async fn feed(
         let (state, request) = (Arc::clone(&state.borrow_and_update()), request.borrow_and_update().clone());
         let cluster = state.cluster(request.cluster);
         if let Some(observation) = &cluster.observation {
-            let outliers = Outliers::new(&observation.members, observation.at, cluster.policy.stale_after);
+            let outliers = Outliers::of(observation, cluster.policy.stale_after);
             sampler.set_members(&observation.members, &request.urgent, &outliers);
         }
     }

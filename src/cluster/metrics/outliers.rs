@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::cluster::{DropletId, Health, Member, Metric, elapsed, format_duration};
+use crate::cluster::{DropletId, Health, Member, Metric, Observation, elapsed, format_duration};
 use crate::sort::Sort;
 
 /// With fewer droplets, none of them is usual.
@@ -56,9 +56,23 @@ impl Outliers {
     /// Compares the droplets at this time.
     #[must_use]
     pub fn new(members: &[Member], at: Timestamp, stale_after: Duration) -> Self {
+        Self::find_all(members, at, stale_after, &|member| member.droplet.created_at)
+    }
+
+    /// Like [`Self::new`], but silence counts from the boot.
+    pub(crate) fn of(observation: &Observation, stale_after: Duration) -> Self {
+        Self::find_all(&observation.members, observation.at, stale_after, &|member| observation.booted_at(member))
+    }
+
+    fn find_all(
+        members: &[Member],
+        at: Timestamp,
+        stale_after: Duration,
+        start: &dyn Fn(&Member) -> Timestamp,
+    ) -> Self {
         let usual: Vec<Usual> = METRICS.into_iter().filter_map(|metric| Usual::new(members, metric)).collect();
         let odd = |member: &Member| {
-            let silent_since = member.last_sample.unwrap_or(member.droplet.created_at);
+            let silent_since = member.last_sample.unwrap_or_else(|| start(member));
             let is_silent = member.metrics_fetched_at.is_some() && elapsed(silent_since, at) > stale_after;
             let silence = Oddity::Silent(member.last_sample.map(|last| elapsed(last, at)));
             let odd = (is_silent && member.is_sampled).then_some(silence);

@@ -59,8 +59,11 @@ impl<'a> DropletTable<'a> {
     }
 
     fn sorted_by(context: &'a Context<'a>, column: Option<Column>) -> Self {
-        let all = context.cluster.observation.as_ref().map_or(&[][..], |observation| &observation.members);
-        let outliers = Outliers::new(all, observed_at(context), context.cluster.policy.stale_after);
+        let stale_after = context.cluster.policy.stale_after;
+        let outliers = match &context.cluster.observation {
+            Some(observation) => Outliers::of(observation, stale_after),
+            None => Outliers::new(&[], context.now, stale_after),
+        };
         let mut members = order::listed(context);
         if let Some(column) = column {
             members = order::sort(members, column, context, &outliers);
