@@ -6,6 +6,7 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use process_wrap::tokio::{CommandWrap, CommandWrapper, ProcessSession};
 use rustix::fs::{Access, access};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt};
@@ -65,7 +66,9 @@ async fn wait_for_exit(call: HookCall, out: &mut Vec<u8>, errors: &mut Vec<u8>) 
     let inherited = ["PATH", "HOME", "LANG"].into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
     let output = || if has_output { Stdio::piped() } else { Stdio::null() };
     let mut command = Command::new(program);
-    command.args(arguments).env_clear().envs(inherited).envs(variables).process_group(0);
+    command.args(arguments).env_clear().envs(inherited).envs(variables);
+    // Its own session has no terminal, so a question fails at once. In our session, it would suspend the program.
+    ProcessSession.pre_spawn(&mut command, &CommandWrap::from(Command::new(program))).map_err(cannot_run)?;
     let mut child = command.stdin(Stdio::null()).stdout(output()).stderr(output()).spawn().map_err(cannot_run)?;
     let mut group = RunningGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
     let status = {
