@@ -32,6 +32,11 @@ impl Droplet {
         self.tags.iter().find_map(|tag| OperationTag::parse_finishing(tag))
     }
 
+    /// The addition whose `clone.prepare` may still start its workers.
+    pub(crate) fn preparing(&self) -> Option<OperationTag> {
+        self.tags.iter().find_map(|tag| OperationTag::parse_preparing(tag))
+    }
+
     /// Returns true if the drain command has recently reported it idle.
     pub(crate) fn is_reported_idle(&self, now: Timestamp) -> bool {
         let reports = self.draining().zip(self.finishing());

@@ -14,7 +14,7 @@ use crate::cluster::{Tag, TagValue, Timing, elapsed, plural};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FailureClass {
-    /// The clone did not become active in time, or disappeared.
+    /// The clone did not become active in time, disappeared, or could not be prepared.
     Boot,
     /// The clone did not become healthy in time.
     Health,
@@ -52,7 +52,7 @@ impl FailureClass {
     #[must_use]
     pub fn describe(self) -> &'static str {
         match self {
-            Self::Boot => "the new clone did not become active",
+            Self::Boot => "the new clone failed to boot or to be prepared",
             Self::Health => "the new clone did not become healthy",
             Self::Attach => "the load balancer did not accept the change",
             Self::Limit => "the account's droplet limit is reached",

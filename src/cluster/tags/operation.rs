@@ -97,6 +97,15 @@ impl OperationTag {
         format!("dropscale:finishing:{}:{}", self.at.as_second(), self.nonce)
     }
 
+    /// The tag of a worker on which `clone.prepare` may be running, with this nonce as its mark.
+    pub(crate) fn preparing(&self) -> String {
+        format!("dropscale-preparing:{}:{}", self.at.as_second(), self.nonce)
+    }
+
+    pub(crate) fn parse_preparing(tag: &str) -> Option<Self> {
+        if let TagValue::Preparing(operation) = Tag::parse(tag)?.value { Some(operation) } else { None }
+    }
+
     /// The tag that proves that a response about a clone is current. It means nothing to other operations.
     pub(crate) fn last_check(&self) -> String {
         format!("dropscale-check:{}:{}", self.at.as_second(), self.nonce)

@@ -165,6 +165,17 @@ const OPERATIONS: &[TagKind] = &[
         signs: &[],
     },
     TagKind {
+        start: "dropscale-preparing:",
+        scope: TagScope::Droplet,
+        fields: "<time>:<nonce>",
+        read: |fields| OperationTag::from_fields(fields).map(TagValue::Preparing),
+        carrier: Carrier::Clone,
+        meaning: "`clone.prepare` may be running on this worker. It only drains once the droplet says that it is not",
+        end: "when the end of every run is known",
+        removers: &[Remover::CleanUp],
+        signs: &[],
+    },
+    TagKind {
         start: "dropscale:draining:",
         scope: TagScope::Droplet,
         fields: "<time>:<nonce>",

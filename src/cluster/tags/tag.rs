@@ -38,6 +38,7 @@ pub(crate) enum TagValue<'a> {
     Marker(Marker),
     Pending(OperationTag),
     Adding(OperationTag),
+    Preparing(OperationTag),
     Draining(OperationTag),
     Finishing(OperationTag),
     LastCheck(OperationTag),
@@ -104,6 +105,7 @@ impl TagValue<'_> {
         match self {
             Self::Pending(operation)
             | Self::Adding(operation)
+            | Self::Preparing(operation)
             | Self::Draining(operation)
             | Self::Finishing(operation)
             | Self::LastCheck(operation) => Some(TagTime::Written(operation.at)),
