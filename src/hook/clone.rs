@@ -3,10 +3,16 @@
 use std::time::Duration;
 
 use super::{HookCall, Hooks};
-use crate::cluster::{ClusterSpec, Droplet};
+use crate::cluster::{ClusterSpec, Droplet, Nonce};
 
 /// How long one run of `clone.check` may take.
 const CHECK_LIMIT: Duration = Duration::from_secs(30);
+
+/// Lets a program on this machine log in with the keys in `ssh-agent`.
+const AGENT_VARIABLE: &str = "SSH_AUTH_SOCK";
+
+/// Ends when a new droplet has run its user data and installed its agents. `assets/dispatch.sh` allows it for every key.
+pub(crate) const WAIT_FOR_CLOUD_INIT: &str = "cloud-init status --wait";
 
 /// A program for a droplet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,6 +24,10 @@ pub enum HookCommand {
 }
 
 impl HookCommand {
+    pub(crate) fn is_remote(&self) -> bool {
+        matches!(self, Self::Remote(_))
+    }
+
     /// Names it without its arguments, which may contain a secret.
     #[must_use]
     pub fn name(&self) -> String {
@@ -64,17 +74,29 @@ pub struct CloneCall {
     pub limit: Duration,
     /// Whether its output is kept.
     pub has_output: bool,
+    /// Lets [`Hooks::is_running`] find it on the droplet.
+    pub mark: Option<Nonce>,
 }
 
 impl CloneCall {
     pub(crate) fn check(hooks: &dyn Hooks, spec: &ClusterSpec, droplet: &Droplet) -> Self {
         let command = choose(hooks.of_cluster(&spec.name).remote_check, &spec.clone.check);
-        Self { command, droplet: droplet.clone(), limit: CHECK_LIMIT, has_output: false }
+        Self { command, droplet: droplet.clone(), limit: CHECK_LIMIT, has_output: false, mark: None }
     }
 
     pub(crate) fn drain(hooks: &dyn Hooks, spec: &ClusterSpec, droplet: &Droplet, limit: Duration) -> Self {
         let command = choose(hooks.of_cluster(&spec.name).remote_drain, &spec.clone.drain);
-        Self { command, droplet: droplet.clone(), limit, has_output: true }
+        Self { command, droplet: droplet.clone(), limit, has_output: true, mark: None }
+    }
+
+    pub(crate) fn prepare(preparation: &Preparation, droplet: &Droplet, mark: &Nonce) -> Self {
+        let (command, limit) = (preparation.command.clone(), preparation.timeout);
+        Self { command, droplet: droplet.clone(), limit, has_output: true, mark: Some(mark.clone()) }
+    }
+
+    pub(crate) fn wait_for_cloud_init(droplet: &Droplet, limit: Duration) -> Self {
+        let command = HookCommand::Remote(WAIT_FOR_CLOUD_INIT.to_owned());
+        Self { command, droplet: droplet.clone(), limit, has_output: false, mark: None }
     }
 
     /// Returns the call of a program on this machine. Variables tell it about the droplet.
@@ -85,13 +107,14 @@ impl CloneCall {
             found.map_or_else(String::new, |address| address.ip.clone())
         };
         let image = droplet.image.as_ref().map_or_else(String::new, |image| image.name.clone());
-        let variables = vec![
+        let mut variables = vec![
             ("DROPSCALE_DROPLET", droplet.name.clone()),
             ("DROPSCALE_DROPLET_ID", droplet.id.to_string()),
             ("DROPSCALE_PUBLIC_IP", address(true)),
             ("DROPSCALE_PRIVATE_IP", address(false)),
             ("DROPSCALE_SNAPSHOT", image),
         ];
+        variables.extend(std::env::var(AGENT_VARIABLE).ok().map(|socket| (AGENT_VARIABLE, socket)));
         HookCall { words: words.to_vec(), variables, limit: self.limit, has_output: self.has_output }
     }
 }

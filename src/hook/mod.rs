@@ -1,6 +1,8 @@
 //! Runs the programs that users have configured. `process` runs one on this machine, and `clone` has those for a cluster's droplets.
+//! `contact` tells a fault of the connection that passes from one that lasts.
 
 mod clone;
+mod contact;
 mod process;
 
 use std::fmt;
@@ -10,10 +12,12 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use jiff::Timestamp;
 
+pub(crate) use self::clone::WAIT_FOR_CLOUD_INIT;
 pub use self::clone::{CloneCall, CloneHooks, HookCommand, Preparation};
+pub(crate) use self::contact::Contact;
 pub use self::process::Processes;
 pub(crate) use self::process::{is_executable, program_name, run_here};
-use crate::cluster::{ClusterSpec, Droplet};
+use crate::cluster::{ClusterSpec, Droplet, Nonce};
 use crate::text::clean;
 
 /// One run of a program.
@@ -38,6 +42,15 @@ pub enum HookError {
     /// It should run on a droplet, but the login has failed.
     #[error("cannot log in: {0}")]
     NoLogin(String),
+    /// No login was attempted, because an earlier one has failed for this reason.
+    #[error("cannot log in: {0}")]
+    LoginPaused(String),
+    /// The dispatcher on the droplet has refused the request.
+    #[error("the key does not allow this command. Compare its line in authorized_keys with the configuration")]
+    NotAllowed,
+    /// It has started on the droplet, and may still be running.
+    #[error("connection lost")]
+    ConnectionLost,
     /// It did not end within its limit.
     #[error("it did not end in time")]
     TimedOut,
@@ -49,6 +62,17 @@ pub enum HookError {
         /// The exit status, and the last line of its errors.
         text: String,
     },
+}
+
+impl HookError {
+    /// Returns true if it says nothing about the program or the droplet.
+    #[must_use]
+    pub fn is_of_connection(&self) -> bool {
+        match self {
+            Self::NoLogin(_) | Self::LoginPaused(_) | Self::ConnectionLost => true,
+            Self::CannotRun(_) | Self::NotAllowed | Self::TimedOut | Self::Failed { .. } => false,
+        }
+    }
 }
 
 /// How a program has ended, and the end of what it has written.
@@ -81,6 +105,11 @@ pub trait Hooks: fmt::Debug + Send + Sync {
     /// Keeps the last log lines of a clone that is about to be removed.
     fn keep_last_words(&self, _spec: &ClusterSpec, _droplet: &Droplet, _now: Timestamp) -> BoxFuture<'static, ()> {
         async {}.boxed()
+    }
+
+    /// Asks a droplet whether a command with this mark is still running there. The dispatcher of 0.3.0 does not allow the question.
+    fn is_running(&self, _droplet: &Droplet, _mark: &Nonce) -> BoxFuture<'static, Result<bool, HookError>> {
+        async { Err(HookError::NotAllowed) }.boxed()
     }
 
     /// Runs a program for a droplet.

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::Recorder;
 use super::entry::{LastWords, RecordedDroplet, RecordedEntry};
 use crate::cloud::SystemClock;
-use crate::cluster::{ClusterSpec, Droplet, Member, Outliers, Role};
+use crate::cluster::{ClusterSpec, Droplet, Member, Nonce, Outliers, Role};
 use crate::hook::{CloneCall, CloneHooks, HookCall, HookEnd, HookError, Hooks};
 use crate::live::{LiveSample, Sampler, StoredSample};
 use crate::logs::read_last_lines;
@@ -57,6 +57,10 @@ impl Hooks for LastWordsHooks {
         let hooks = self.hooks.of_cluster(name);
         let is_collecting = lock(&self.collected).is_some();
         CloneHooks { records: is_collecting || (hooks.records && self.recorder.is_some()), ..hooks }
+    }
+
+    fn is_running(&self, droplet: &Droplet, mark: &Nonce) -> BoxFuture<'static, Result<bool, HookError>> {
+        self.hooks.is_running(droplet, mark)
     }
 
     fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
