@@ -44,14 +44,38 @@ impl Captured {
         self.end.drain(..self.end.len().saturating_sub(END_BYTES));
     }
 
-    /// Removes the last part that `parse` recognises at the start of some bytes. It returns the length and the meaning of that part.
-    pub(super) fn take_last<T>(&mut self, parse: impl Fn(&[u8]) -> Option<(usize, T)>) -> Option<T> {
+    /// Removes the start, if a text marks its end.
+    pub(super) fn remove_through(&mut self, text: &str) {
+        if let Some(at) = self.bytes.windows(text.len()).position(|part| part == text.as_bytes()) {
+            self.edit(|known| drop(known.drain(..at + text.len())));
+        }
+    }
+
+    /// Removes what `ssh` has said about a lost connection. It ends its own lines with a carriage return.
+    pub(super) fn remove_messages_of_ssh(&mut self) {
+        self.edit(|known| {
+            while let Some(rest) = known.strip_suffix(b"\r\n") {
+                known.truncate(rest.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1));
+            }
+        });
+    }
+
+    /// Changes the bytes that are known.
+    fn edit<T>(&mut self, change: impl FnOnce(&mut Vec<u8>) -> T) -> T {
         let mut known = [&self.bytes[..], &self.end].concat();
-        let (start, (length, value)) = (0..known.len()).rev().find_map(|at| Some((at, parse(&known[at..])?)))?;
-        known.drain(start..start + length);
+        let result = change(&mut known);
         *self = Self { skipped_bytes: self.skipped_bytes - self.end.len(), ..Self::default() };
         self.push(&known);
-        Some(value)
+        result
+    }
+
+    /// Removes the last part that `parse` recognises at the start of some bytes. It returns the length and the meaning of that part.
+    pub(super) fn take_last<T>(&mut self, parse: impl Fn(&[u8]) -> Option<(usize, T)>) -> Option<T> {
+        self.edit(|known| {
+            let (start, (length, value)) = (0..known.len()).rev().find_map(|at| Some((at, parse(&known[at..])?)))?;
+            known.drain(start..start + length);
+            Some(value)
+        })
     }
 }
 

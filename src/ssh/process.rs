@@ -12,7 +12,8 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 
-use super::{Captured, LineReader, SSH_FAILED, Ssh, SshError, proof};
+use super::proof::{self, RemoteRequest};
+use super::{Captured, LineReader, SSH_FAILED, Ssh, SshError};
 use crate::cluster::Droplet;
 
 /// Connections that have not logged in yet. From 10 on, `sshd` drops some, and all of them may pass the same jump host.
@@ -23,6 +24,35 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The line that says that the login has finished. Earlier output comes from the startup files of the shell.
 const READY: &str = "dropscale-ready";
+
+/// How every version of `assets/dispatch.sh` refuses a request.
+const NOT_ALLOWED: &str = "the key does not allow this command";
+
+/// Why a request did not start.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum StartError {
+    /// The login has failed.
+    Failed(SshError),
+    /// None was attempted, because an earlier one has failed.
+    Paused(SshError),
+    /// The login has worked, but the dispatcher has refused the request with this message.
+    NotAllowed(String),
+}
+
+impl From<StartError> for SshError {
+    fn from(error: StartError) -> Self {
+        match error {
+            StartError::Failed(error) | StartError::Paused(error) => error,
+            StartError::NotAllowed(message) => Self::Connection(message),
+        }
+    }
+}
+
+impl From<SshError> for StartError {
+    fn from(error: SshError) -> Self {
+        Self::Failed(error)
+    }
+}
 
 /// A line for the user's shell, with its input and its time limit.
 #[derive(Clone)]
@@ -60,11 +90,18 @@ impl From<SshError> for RemoteResult {
 impl Ssh {
     /// Logs in and starts a command in the user's shell.
     pub async fn start(&self, droplet: &Droplet, command: &str) -> Result<RemoteProcess, SshError> {
-        self.log_in(droplet, after_ready(command)).await
+        Ok(self.log_in(droplet, after_ready(command).into()).await?)
     }
 
-    /// Starts a script that prints [`READY`] first.
-    pub(super) async fn log_in(&self, droplet: &Droplet, script: String) -> Result<RemoteProcess, SshError> {
+    /// Starts a request that prints [`READY`] first. Only a dispatcher's refusal leads to its fallback, which is less safe.
+    pub(super) async fn log_in(&self, droplet: &Droplet, request: RemoteRequest) -> Result<RemoteProcess, StartError> {
+        match (self.send(droplet, request.script).await, request.fallback) {
+            (Err(StartError::NotAllowed(_)), Some(fallback)) => self.send(droplet, fallback).await,
+            (started, _) => started,
+        }
+    }
+
+    async fn send(&self, droplet: &Droplet, script: String) -> Result<RemoteProcess, StartError> {
         let _permit = STARTING.acquire().await;
         let (ssh, droplet) = (self.clone(), droplet.clone());
         let login = async {
@@ -72,7 +109,7 @@ impl Ssh {
             let command = command.map_err(|error| SshError::Start(error.to_string()))??;
             RemoteProcess::spawn(command.into())?.wait_for_login().await
         };
-        timeout(LOGIN_TIMEOUT, login).await.unwrap_or(Err(SshError::NoResponse(LOGIN_TIMEOUT)))
+        timeout(LOGIN_TIMEOUT, login).await.unwrap_or(Err(SshError::NoResponse(LOGIN_TIMEOUT).into()))
     }
 
     /// Runs a command without any input. The time limit starts after the login.
@@ -83,13 +120,8 @@ impl Ssh {
 
     /// Fails if the key does not allow a command. That is not run.
     pub(crate) async fn try_key(&self, droplet: &Droplet, line: &str, limit: Duration) -> Result<(), SshError> {
-        let command = RemoteCommand { line: line.to_owned(), input: Arc::default(), limit };
-        self.log_in(droplet, proof::trial_request(line))
-            .await?
-            .complete(&command, future::pending())
-            .await
-            .exit
-            .map(drop)
+        let process = self.log_in(droplet, RemoteRequest::trial(line)).await?;
+        process.complete(Arc::default(), limit, future::pending()).await.exit.map(drop)
     }
 
     /// Runs a command. If `stop` resolves first, returns what it has written so far.
@@ -103,10 +135,10 @@ impl Ssh {
         let started = tokio::select! {
             biased;
             () = &mut stop => Err(SshError::Interrupted),
-            started = self.log_in(droplet, proof::request(&command.line)) => started,
+            started = self.log_in(droplet, RemoteRequest::run(&command.line, None)) => started.map_err(SshError::from),
         };
         match started {
-            Ok(process) => process.complete(command, stop).await,
+            Ok(process) => process.complete(Arc::clone(&command.input), command.limit, stop).await,
             Err(error) => error.into(),
         }
     }
@@ -121,7 +153,7 @@ impl RemoteProcess {
         Ok(Self { child, output: LineReader::new(output), errors: LineReader::new(errors) })
     }
 
-    async fn wait_for_login(mut self) -> Result<Self, SshError> {
+    async fn wait_for_login(mut self) -> Result<Self, StartError> {
         // Some images answer every command with "Please login as the user …".
         let mut greeting = Captured::default();
         while let Some(line) = self.output.next().await {
@@ -131,7 +163,12 @@ impl RemoteProcess {
             greeting.push(format!("{line}\n").as_bytes());
         }
         self.errors.capture(&mut greeting).await;
-        Err(explain_failed_login(&greeting.lines()))
+        let mut lines = greeting.lines();
+        lines.retain(|line| line != READY && !line.starts_with(proof::EXIT));
+        match lines.iter().find(|line| line.starts_with(NOT_ALLOWED)) {
+            Some(message) => Err(StartError::NotAllowed(message.clone())),
+            None => Err(explain_failed_login(&lines).into()),
+        }
     }
 
     /// Writes to its input. If that is closed, its output ends, too.
@@ -142,14 +179,23 @@ impl RemoteProcess {
     }
 
     /// Gives a command its input, and waits for the proof of its end.
-    pub(super) async fn complete(mut self, command: &RemoteCommand, stop: impl Future<Output = ()>) -> RemoteResult {
-        let (input, mut writing) = (Arc::clone(&command.input), JoinSet::new());
+    pub(super) async fn complete(
+        mut self,
+        input: Arc<[u8]>,
+        limit: Duration,
+        stop: impl Future<Output = ()>,
+    ) -> RemoteResult {
+        let mut writing = JoinSet::new();
         if let Some(mut pipe) = self.child.stdin.take() {
             // A command may end without reading all of it.
             writing.spawn(async move { pipe.write_all(&input).await });
         }
-        let mut result = self.finish_until(command.limit, stop).await;
+        let mut result = self.finish_until(limit, stop).await;
         let proved = proof::take_exit_code(&mut result.stdout);
+        result.stderr.remove_through(&format!("{READY}\n"));
+        if matches!(result.exit, Err(SshError::Connection(_))) {
+            result.stderr.remove_messages_of_ssh();
+        }
         result.exit = result.exit.and_then(|code| {
             let why = "no proof that the command ran. The key may be restricted to another command";
             proved.filter(|_| code == 0).ok_or_else(|| SshError::Refused(why.to_owned()))
