@@ -112,7 +112,7 @@ fn show_clusters(
         read_only: config.read_only,
         dry_run: session.dry_run,
         journal_writer: session.journal_writer(),
-        live: Some(Arc::new(config.ssh.clone())),
+        live: Some(Arc::new(Arc::clone(&session.hooks))),
         ..Setup::new(clusters.collect(), random_nonces())
     };
     let shows_clusters = config.chosen.is_none() && config.clusters.len() > 1;

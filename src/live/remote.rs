@@ -1,6 +1,7 @@
 //! Runs the probe on a droplet over SSH, and connects again if that fails.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -9,7 +10,7 @@ use tokio::time::timeout;
 use super::parse::ProbeParser;
 use super::{LiveSink, LiveSource};
 use crate::cluster::Droplet;
-use crate::ssh::{Reconnect, RemoteProcess, Ssh, SshError, join_for_any_shell};
+use crate::ssh::{ConfiguredHooks, Reconnect, RemoteProcess, Ssh, SshError, join_for_any_shell};
 
 const PROBE: &str = include_str!("../../assets/probe.sh");
 /// An overloaded droplet responds late, and another login would only add to its load.
@@ -18,16 +19,26 @@ const MAX_RESPONSE_BYTES: usize = 16 * 1024;
 const MAX_RESPONSES_WITHOUT_SAMPLE: usize = 3;
 
 impl LiveSource for Ssh {
-    fn sample(&self, droplet: Droplet, mut sink: LiveSink) -> BoxFuture<'static, ()> {
+    fn sample(&self, droplet: Droplet, sink: LiveSink) -> BoxFuture<'static, ()> {
         let ssh = self.clone();
-        Box::pin(async move {
-            let mut reconnect = Reconnect::default();
-            loop {
-                let Err(error) = connect(&ssh, &droplet, &mut sink).await;
-                sink.fail(error);
-                reconnect.wait().await;
-            }
-        })
+        Box::pin(keep_sampling(move || ssh.clone(), droplet, sink))
+    }
+}
+
+/// Each connection has the settings of its moment.
+impl LiveSource for Arc<ConfiguredHooks> {
+    fn sample(&self, droplet: Droplet, sink: LiveSink) -> BoxFuture<'static, ()> {
+        let hooks = Arc::clone(self);
+        Box::pin(keep_sampling(move || hooks.ssh(), droplet, sink))
+    }
+}
+
+async fn keep_sampling(settings: impl Fn() -> Ssh, droplet: Droplet, mut sink: LiveSink) {
+    let mut reconnect = Reconnect::default();
+    loop {
+        let Err(error) = connect(&settings(), &droplet, &mut sink).await;
+        sink.fail(error);
+        reconnect.wait().await;
     }
 }
 

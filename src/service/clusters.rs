@@ -79,7 +79,8 @@ impl Running {
     /// Returns true if a configuration changes nothing for this cluster.
     fn has(&self, config: &Config) -> bool {
         let (own, other) = (self.config.cluster(), config.cluster());
-        (&own.spec, &own.policy, self.config.read_only) == (&other.spec, &other.policy, config.read_only)
+        (&own.spec, &own.policy) == (&other.spec, &other.policy)
+            && (self.config.read_only, &self.config.ssh) == (config.read_only, &config.ssh)
     }
 }
 

@@ -97,7 +97,7 @@ pub async fn run(
                     if !waiting.is_empty() {
                         tracing::warn!("Reload or restart dropscale to use the new {}", waiting.join(", "));
                     }
-                    if new.clusters != config.clusters || new.notify != config.notify || new.read_only != config.read_only {
+                    if (&new.clusters, &new.notify, new.read_only, &new.ssh) != (&config.clusters, &config.notify, config.read_only, &config.ssh) {
                         tracing::info!("The changed configuration applies now");
                     }
                     apply(new, &mut config, &mut clusters, &mut notifier);

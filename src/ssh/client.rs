@@ -31,7 +31,8 @@ impl Ssh {
         check_running(droplet)?;
         let address = self.address_of(droplet)?;
         let folder = sockets::private_folder(self.runtime_folder.as_deref());
-        let mut command = self.command(address);
+        let mut command = program();
+        command.arg(format!("{}@{address}", self.user));
         for option in options(droplet, &self.read_configuration(address)?, folder.as_deref()) {
             command.args(["-o", &option]);
         }
@@ -47,19 +48,8 @@ impl Ssh {
         Ok(host_key_options(droplet, &self.read_configuration(self.address_of(droplet)?)?))
     }
 
-    fn command(&self, address: IpAddr) -> Command {
-        let mut command = Command::new("ssh");
-        command.arg(format!("{}@{address}", self.user));
-        for name in TOKEN_VARIABLES {
-            command.env_remove(name);
-        }
-        command
-    }
-
-    /// Returns the output of `ssh -G`. If the configuration is invalid, the connection fails with the same message.
     fn read_configuration(&self, address: IpAddr) -> Result<String, SshError> {
-        let output = self.command(address).arg("-G").stdin(Stdio::null()).output();
-        Ok(String::from_utf8_lossy(&output.map_err(|error| SshError::Start(error.to_string()))?.stdout).into_owned())
+        print_configuration(&[&format!("{}@{address}", self.user)])
     }
 
     /// Returns the command that runs a script and never asks the user anything.
@@ -74,6 +64,20 @@ impl Ssh {
         command.args(["-T", "--", script]);
         Ok(command)
     }
+}
+
+fn program() -> Command {
+    let mut command = Command::new("ssh");
+    for name in TOKEN_VARIABLES {
+        command.env_remove(name);
+    }
+    command
+}
+
+/// Returns the output of `ssh -G`. If the configuration is invalid, that is empty, and a connection fails with the reason.
+pub(super) fn print_configuration(arguments: &[&str]) -> Result<String, SshError> {
+    let output = program().args(arguments).arg("-G").stdin(Stdio::null()).output();
+    Ok(String::from_utf8_lossy(&output.map_err(|error| SshError::Start(error.to_string()))?.stdout).into_owned())
 }
 
 /// Returns the options for a droplet. `configured` is the output of `ssh -G`.
@@ -94,7 +98,7 @@ fn options(droplet: &Droplet, configured: &str, socket_folder: Option<&str>) -> 
     options
 }
 
-fn host_key_options(droplet: &Droplet, configured: &str) -> Vec<String> {
+pub(super) fn host_key_options(droplet: &Droplet, configured: &str) -> Vec<String> {
     if !configured.lines().any(|line| line == "stricthostkeychecking ask") {
         return Vec::new();
     }

@@ -2,7 +2,7 @@
 //!
 //! `address` chooses a droplet's address, `client` builds the command line, and `sockets` finds a place for shared connections.
 //! `process` runs a command on a droplet, `output` reads from it with limits, and `proof` shows that it has ended. `streams` keeps one
-//! running on each droplet, and `retry` decides when it may connect again. `hooks` runs the programs of the configuration.
+//! running on each droplet, and `retry` decides when it may connect again. `hooks` runs the programs of the configuration, and `route` writes one for other tools.
 
 mod address;
 mod client;
@@ -12,6 +12,7 @@ mod process;
 mod proof;
 mod quote;
 mod retry;
+mod route;
 mod sockets;
 pub(crate) mod streams;
 
@@ -21,10 +22,11 @@ pub use address::{AddressChoice, check_running};
 pub use client::Ssh;
 pub(crate) use hooks::ConfiguredHooks;
 pub use output::{Captured, LineReader};
-pub(crate) use process::RemoteCommand;
+pub(crate) use process::{RemoteCommand, StartError};
 pub use process::{RemoteProcess, RemoteResult};
 pub(crate) use quote::join_for_any_shell;
-pub(crate) use retry::{Reconnect, retry_logins};
+pub(crate) use retry::{LoginPauses, Purpose, Reconnect, retry_logins};
+pub(crate) use route::Routes;
 pub(crate) use streams::{MAX_STREAMS, Streams};
 
 use crate::cluster::format_duration;
