@@ -12,7 +12,7 @@ use crate::cloud::{ActionStatus, CloudError, DropletAction, DynCloud};
 use crate::cluster::{
     ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation, OperationTag, elapsed,
 };
-use crate::hook::{CloneCall, HookError};
+use crate::hook::{CloneCall, HookError, Hooks};
 use crate::policy::Refusal;
 use crate::scaling::Phase;
 use crate::scaling::result::{Done, Stop};
@@ -154,10 +154,8 @@ pub async fn ask_if_idle(
     spec: &ClusterSpec,
     droplet: &Droplet,
 ) -> Result<DrainAnswer, CloudError> {
-    let hooks = cloud.hooks();
-    let call = CloneCall::drain(&*hooks, spec, droplet, spec.clone.drain_timeout.max(SHORTEST_LIMIT));
     // Powering it off is how a person gives its jobs up.
-    let answer = if droplet.is_off() { Ok(()) } else { hooks.run_for(call).await.result };
+    let answer = if droplet.is_off() { Ok(()) } else { drain_despite_one_fault(&*cloud.hooks(), spec, droplet).await };
     let had_failed = droplet.has_tag(DRAIN_FAILED_TAG);
     match answer {
         Ok(()) => report_idle(cloud, spec, droplet).await,
@@ -167,6 +165,7 @@ pub async fn ask_if_idle(
         }
         // The time in the finishing tag shows a timeout.
         Err(HookError::Failed { code: Some(BUSY), .. } | HookError::TimedOut) => Ok(DrainAnswer::Busy),
+        Err(HookError::LoginPaused(_)) if !had_failed => Ok(DrainAnswer::Busy),
         Err(error) => {
             if !had_failed {
                 cloud.add_tag(DRAIN_FAILED_TAG, droplet.id).await?;
@@ -176,13 +175,33 @@ pub async fn ask_if_idle(
     }
 }
 
+async fn drain_despite_one_fault(hooks: &dyn Hooks, spec: &ClusterSpec, droplet: &Droplet) -> Result<(), HookError> {
+    match drain(hooks, spec, droplet).await {
+        Err(first) if first.is_of_connection() => drain(hooks, spec, droplet)
+            .await
+            .map_err(|error| if let HookError::LoginPaused(_) = error { first } else { error }),
+        answer => answer,
+    }
+}
+
+/// While `clone.prepare` runs, the droplet counts as busy: it would be idle only until that starts its workers.
+async fn drain(hooks: &dyn Hooks, spec: &ClusterSpec, droplet: &Droplet) -> Result<(), HookError> {
+    if let Some(addition) = droplet.preparing()
+        && hooks.is_running(droplet, &addition.nonce).await?
+    {
+        return Err(HookError::Failed { code: Some(BUSY), text: "`clone.prepare` is still running".to_owned() });
+    }
+    hooks.run_for(CloneCall::drain(hooks, spec, droplet, spec.clone.drain_timeout.max(SHORTEST_LIMIT))).await.result
+}
+
 async fn report_idle(cloud: &dyn DynCloud, spec: &ClusterSpec, asked: &Droplet) -> Result<DrainAnswer, CloudError> {
     // A restart during the next request must count as later than the report.
     let answered_at = cloud.clock().now();
     // The command may have run for hours.
     let droplet = cloud.droplet(asked.id).await?;
-    let is_unchanged =
-        droplet.finishing() == asked.finishing() && (droplet.is_off() || !asked.is_off()) && !droplet.is_kept(spec);
+    let is_unchanged = (droplet.finishing(), droplet.preparing()) == (asked.finishing(), asked.preparing())
+        && (droplet.is_off() || !asked.is_off())
+        && !droplet.is_kept(spec);
     let Some(operation) = droplet.finishing().filter(|_| is_unchanged) else { return Ok(DrainAnswer::Busy) };
     if droplet.draining().is_none() {
         // A droplet that is off takes jobs again if it is powered on, so its report is dated as expired.

@@ -4,7 +4,7 @@
 use tokio::time::{sleep, timeout};
 
 use super::leave::{FINISHING, KEPT, REMOVED};
-use super::{Form, TaggedClone, balancer, creation, deletion, last_words, prepare};
+use super::{Form, TaggedClone, balancer, check, creation, deletion, last_words, prepare};
 use crate::cloud::{DynCloud, NewDroplet};
 use crate::cluster::{DropletId, FailureClass, Observation, OperationTag, Role, UNPREPARED_TAG};
 use crate::policy::Refusal;
@@ -91,13 +91,17 @@ async fn boot_and_join(work: &DropletWork<'_>, clone: &TaggedClone, readiness: R
     if readiness == Readiness::Unprepared {
         // A person may have taken it over during its boot.
         clone.require_ours(work).await?;
-        Box::pin(prepare::prepare(work, &droplet)).await?;
+        Box::pin(prepare::prepare(work, clone, &droplet)).await?;
     }
+    let late_start = Box::pin(check::wait_for_check(work, &droplet)).await?;
     let observation = work.read_cluster().await?;
     check_maximum(work, &observation, clone)?;
     let droplet = clone.require_ours(work).await?.unwrap_or(droplet);
     let intake = observation.require_intake(&work.run.spec).map_err(Refusal::from)?;
-    let mut remark = Box::pin(Form::of(&work.run.spec).join(work, &droplet, &observation)).await?;
+    let mut remark = match (Box::pin(Form::of(&work.run.spec).join(work, &droplet, &observation)).await, &late_start) {
+        (Err(stop @ Stop::Failed { class: FailureClass::Health, .. }), Some(cause)) => return Err(stop.and(cause)),
+        (joined, _) => joined?,
+    };
     if let Some(project) = intake.project(&work.run.spec)
         && !work.run.attempt(work.run.cloud.assign_to_project(project, clone.id)).await
         && work.run.spec.clone.project.is_some()
@@ -105,7 +109,7 @@ async fn boot_and_join(work: &DropletWork<'_>, clone: &TaggedClone, readiness: R
         remark.get_or_insert_with(|| "it could not be moved to its project".to_owned());
     }
     finish_addition(work, clone).await;
-    Ok(Done::new(&clone.name, SERVING).and(remark))
+    Ok(Done::new(&clone.name, SERVING).and(late_start).and(remark))
 }
 
 /// Refuses if there are too many clones: two controllers may have created one at the same time. Of the clones that are

@@ -6,13 +6,14 @@
 //! | `leave`, `minimum`, `deletion` | a removal, which ends as gone or finishing, and what it checks on the way |
 //! | `ownership` | the checks that a clone is still ours to add or remove |
 //! | `form` | the choice between `balancer` and `jobs`, the two forms of joining and leaving |
-//! | `prepare`, `check` | `clone.prepare` and `clone.check`, which both forms run |
+//! | `prepare`, `check`, `first_login` | `clone.prepare` and `clone.check`, which both forms run, and what they wait for |
 //! | `outside`, `power`, `rebooting` | a droplet that stays, but is out of service for a while |
 
 pub mod balancer;
 mod check;
 pub mod creation;
 mod deletion;
+mod first_login;
 mod form;
 pub mod jobs;
 pub mod join;

@@ -172,7 +172,8 @@ impl Order {
             Intent::Change(Change::Up(_)) | Intent::Pause(_) => Terms { reads: Reads::Droplets, ..usual },
             Intent::Change(Change::Deploy(_)) => Terms { is_planned: true, reads: Reads::Release, ..usual },
             Intent::Change(Change::Replace) => {
-                Terms { is_planned: true, pace: Pace::Spread, backoff: BackoffScope::Release, ..usual }
+                let (reads, pace) = (Reads::Verdict, Pace::Spread);
+                Terms { is_planned: true, reads, pace, backoff: BackoffScope::Release, ..usual }
             }
             _ => usual,
         }

@@ -148,7 +148,8 @@ impl DropletWork<'_> {
         }
     }
 
-    fn min_interval(&self) -> Duration {
+    /// Returns the shortest time between two requests of a wait.
+    pub fn min_interval(&self) -> Duration {
         let active = lock(&self.run.state).clones.iter().filter(|clone| clone.current().is_some()).count();
         INTERVAL_PER_CLONE.saturating_mul(u32::try_from(active).unwrap_or(u32::MAX)).max(self.run.shared_age() * 2 / 3)
     }
@@ -209,6 +210,10 @@ impl DropletWork<'_> {
                     }
                     Reads::Droplets | Reads::Release => reader.observer.read().await,
                     Reads::Health => reader.observer.read_with_health().await,
+                    Reads::Verdict => {
+                        reader.observer.wait_for_new_droplets();
+                        reader.observer.read_with_health().await
+                    }
                 }
             };
             match self.noting_delay(read).await {
