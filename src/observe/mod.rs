@@ -153,7 +153,7 @@ impl ClusterObserver {
             other_droplets: None,
             creation_time: self.creation_time,
             health: self.health.clone(),
-            own_checks: OwnChecks::default(),
+            own_checks: self.own_checks.fork(),
             missing_preparation_tag: None,
             is_health_unknown: false,
             own: Vec::new(),
