@@ -2,7 +2,8 @@
 //! and so do the tests.
 //!
 //! A [`Scenario`] describes an account, and [`World`] is the account itself. `workload` and `machine` produce its load,
-//! `telemetry` records its metrics, and `logs` and `live` derive logs and programs from them. [`SimulatedCloud`] offers it in memory, and `http` over the real protocol. It shares
+//! `telemetry` records its metrics, and `logs` and `live` derive logs and programs from them. `first_minute` has the
+//! droplets' SSH servers. [`SimulatedCloud`] offers it in memory, and `http` over the real protocol. It shares
 //! no code with the real client, so that each checks the other.
 
 mod balancer;
@@ -12,6 +13,7 @@ mod convert;
 mod droplet;
 mod error;
 mod fault;
+mod first_minute;
 pub mod http;
 mod limits;
 mod live;
@@ -32,6 +34,8 @@ pub use cloud::SimulatedCloud;
 pub use droplet::{Droplet, State};
 pub use error::ApiError;
 pub use fault::{ApiFault, Call, FaultConfig};
+#[doc(hidden)]
+pub use first_minute::{FirstMinute, ServerLog, SshServers};
 pub use scenario::Scenario;
 pub use scenario_file::ScenarioError;
 pub use shared::SharedWorld;

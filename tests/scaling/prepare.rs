@@ -1,4 +1,4 @@
-//! `clone.prepare` in virtual time. `real_time::ssh::prepare` runs it on real servers.
+//! `clone.prepare` in virtual time. `first_minute` adds faults, and `real_time::ssh::prepare` runs it on real servers.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -57,6 +57,10 @@ impl Hooks for Preparing {
     fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
         if matches!(call.command, HookCommand::Local(_)) {
             return self.workers.as_ref().unwrap().run_for(call);
+        }
+        if call.mark.is_none() {
+            // The wait for cloud-init.
+            return async { Ok(String::new()).into() }.boxed();
         }
         let (id, runs) = (call.droplet.id.0, Arc::clone(&self.runs));
         let serves = self.world.with(|world| match self.workers {
@@ -122,7 +126,7 @@ async fn the_lock_outlives_it_and_plans_allow_for_the_time_that_it_took() {
     for settings in ["", BY_TAG, "consistency = { lag = '60s' }"] {
         let mut bench = cluster(0, settings);
         let runs = preparing(&mut bench, MINUTE * 7);
-        runs.lock().unwrap().errors = vec![HookError::NoLogin("connection refused".to_owned()); 3];
+        runs.lock().unwrap().errors = vec![HookError::NoLogin("connection refused".to_owned()); 2];
         assert!(plan_up(&bench).await.contains("Allow 10m for `clone.prepare`"));
         let other = async {
             sleep(MINUTE * 7).await;
