@@ -2,13 +2,17 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
+use std::time::Duration;
 
 use dropscale::cluster::{Lock, Nonce};
+use dropscale::simulator::SharedWorld;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::program;
-use crate::simulated_api::Api;
+use crate::launcher;
+use crate::simulated_api::{Api, SkippingClock, scenario};
+use crate::ssh::fleet::Running;
 
 fn hosts(api: &Api, arguments: &[&str]) -> (i32, String, String) {
     let home = tempfile::tempdir().unwrap();
@@ -82,4 +86,61 @@ fn it_waits_for_a_clone_that_is_being_added() {
     assert!(message.starts_with("Waiting, because another operation is running"), "{message}");
     api.world.with(|world| world.delete_tag(&pending).and_then(|()| world.delete_tag(&lock))).unwrap();
     assert_eq!(waiting.wait_with_output().unwrap().stdout.lines().count(), 2);
+}
+
+#[test]
+fn it_waits_through_a_slow_creation_as_long_as_something_continues() {
+    for is_continued in [true, false] {
+        let (mut slow, clock, home) =
+            (scenario(0, 0.1), SkippingClock::late_by(Duration::ZERO), tempfile::tempdir().unwrap());
+        (slow.boot.time, slow.boot.jitter) = (Duration::from_secs(20), 0.0);
+        let api = Api::serve(SharedWorld::new(&slow, 1, clock.clone()).unwrap());
+        let timing = "{ poll = '1s', boot = '1s', lock_settle = '10ms', step_poll = '50ms', metrics_step = '1s' }";
+        std::fs::write(home.path().join("config.toml"), format!("[clusters.web]\ntiming = {timing}")).unwrap();
+        let spawn = |arguments: &[&str]| {
+            let mut command = program(home.path(), &api.url, arguments);
+            command.args(["--config", "config.toml", "-o", "text"]).current_dir(&home);
+            Running::start(command)
+        };
+        let mut up = spawn(&["up", "--yes"]);
+        up.expect("still being created");
+        let mut waiting = spawn(&["hosts", "--wait"]);
+        waiting.expect("DigitalOcean is still creating web001");
+        let _up = is_continued.then_some(up);
+        clock.skip(Duration::from_secs(20));
+        let code = waiting.child.wait().unwrap().code().unwrap();
+        let output = waiting.stop();
+        assert_eq!(
+            (code, output.contains(&address(&api, "web001"))),
+            (if is_continued { 0 } else { 3 }, is_continued),
+            "{output}"
+        );
+    }
+}
+
+#[test]
+fn without_a_configuration_a_tag_lists_all_but_the_finishing_workers() {
+    let mut workers = scenario(2, 0.1);
+    workers.load_balancer.name = "other".to_owned();
+    let (api, home) = (Api::of(&workers), tempfile::tempdir().unwrap());
+    api.tag("web002", &operation("finishing"));
+    // With the second tag, the whole group is known to belong to dropscale.
+    for tag in ["production", "dropscale-serving:web"] {
+        api.tag("base", tag);
+        let mut command = launcher::dropscale(home.path());
+        command.env("API_TOKEN", "dop_v1_0123").args(["--api-url", &api.url, "-o", "text", "hosts", "web"]);
+        let output = command.output().unwrap();
+        let expected = ["base", "web001"].map(|name| address(&api, name) + "\n").concat();
+        assert_eq!((output.status.code(), String::from_utf8(output.stdout).unwrap()), (Some(0), expected));
+    }
+}
+
+#[test]
+fn no_host_of_ansible_has_the_name_of_its_group() {
+    let api = Api::new(1, 0.1);
+    let id = api.id("web001");
+    api.world.with(|world| world.rename(id, "web"));
+    let inventory: Value = serde_json::from_str(&hosts(&api, &["--format", "ansible"]).1).unwrap();
+    assert_eq!(inventory["web"]["hosts"], json!(["base", format!("web-{id}")]));
+    assert!(hosts(&api, &["--format", "ssh-config"]).1.contains("Host web\n"));
 }

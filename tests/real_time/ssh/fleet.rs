@@ -12,9 +12,11 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
+use rustix::fs::{Mode, OFlags};
 use tempfile::TempDir;
 
 use crate::commands::program;
+use crate::poll;
 use crate::simulated_api::{Api, scenario};
 use crate::tui::terminal::pty::Pty;
 
@@ -106,6 +108,8 @@ impl Fleet {
         );
         fs::write(home.join("sshd_config"), config).unwrap();
         fs::write(home.join("app.log"), "").unwrap();
+        // It has finished with warnings.
+        self.write_program(&format!("{name}/cloud-init"), "exit 2");
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (port, connections, name) =
             (listener.local_addr().unwrap().port(), self.connections.clone(), name.to_owned());
@@ -158,6 +162,17 @@ impl Fleet {
 
     pub fn refuse_key(&self, name: &str) {
         self.write(&format!("{name}/keys"), "");
+    }
+
+    /// Lets the next connection to a droplet find no key.
+    pub fn refuse_once(&self, name: &str) {
+        self.write(&format!("{name}/refuses_once"), "");
+    }
+
+    /// Creates a named pipe, and returns its path.
+    pub fn pipe(&self, file: &str) -> PathBuf {
+        assert!(Command::new("mkfifo").arg(self.path(file)).status().unwrap().success());
+        self.path(file)
     }
 
     /// Puts these options before the key. The scripts that they name in `/usr/local/bin` are installed elsewhere.
@@ -220,6 +235,9 @@ impl Connections {
         let sshd = (!home.join("hangs").exists()).then(|| {
             let mut sshd = Command::new(SSHD);
             sshd.args(["-i", "-e", "-f"]).arg(home.join("sshd_config"));
+            if fs::remove_file(home.join("refuses_once")).is_ok() {
+                sshd.args(["-o", "AuthorizedKeysFile=none"]);
+            }
             sshd.stdin(socket()).stdout(socket()).stderr(Stdio::null()).spawn().unwrap()
         });
         self.all.push(Connection { droplet: name.to_owned(), stream, sshd });
@@ -272,6 +290,26 @@ impl Running {
             is_found = line.contains(text);
             self.seen.push(line);
         }
+    }
+
+    /// Waits until a command on a droplet reads a named pipe. That command runs until the result is dropped.
+    #[track_caller]
+    pub fn wait_for_reader(&mut self, pipe: &Path) -> OwnedFd {
+        let mut writer = None;
+        poll::until("reader of the pipe", || {
+            writer = rustix::fs::open(pipe, OFlags::WRONLY | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty()).ok();
+            self.seen.extend(self.lines.try_iter());
+            assert!(writer.is_some() || self.child.try_wait().unwrap().is_none(), "it has ended: {:#?}", self.seen);
+            writer.is_some()
+        });
+        writer.unwrap()
+    }
+
+    /// Kills it, and returns all that it has printed.
+    pub fn stop(mut self) -> String {
+        let _ = self.child.kill();
+        self.seen.extend(self.lines.iter());
+        self.seen.join("\n")
     }
 }
 

@@ -2,9 +2,12 @@
 
 mod drain;
 mod fast_path;
+mod first_minute;
 pub mod fleet;
+mod local_hooks;
 mod logs;
 mod prepare;
 mod probe;
+mod route;
 mod run;
 mod top;

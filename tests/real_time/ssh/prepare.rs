@@ -33,10 +33,9 @@ fn its_output_is_only_in_the_journal() {
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn it_is_repeated_after_a_kill() {
     let fleet = fleet("echo run >> ~/runs; [ ! -p ~/pipe ] || cat ~/pipe");
-    let pipe = fleet.path("later/pipe");
-    assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    let up = fleet.spawn(&["up", "--yes"]);
-    let _running = fs::File::create(&pipe).unwrap();
+    let pipe = fleet.pipe("later/pipe");
+    let mut up = fleet.spawn(&["up", "--yes"]);
+    let _running = up.wait_for_reader(&pipe);
     drop(up);
     fs::remove_file(&pipe).unwrap();
     let id = fleet.api.id("web001");
