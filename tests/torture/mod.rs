@@ -30,7 +30,7 @@ fn nothing_is_lost_with_an_api_that_answers_late() {
 #[test]
 fn people_may_remove_a_clone_that_they_took_out_while_nothing_serves() {
     let tally = run::start(17768, false).unwrap();
-    assert!(tally.removed_last_healthy > 0, "this seed does not have that situation any more. Find one that has");
+    assert!(tally.removed_last_healthy > 0, "this seed does not have that situation any more. `examples/torture.rs` prints those that have");
 }
 
 fn try_seeds(first: u64, count: u64) {
@@ -53,6 +53,7 @@ fn try_seeds(first: u64, count: u64) {
     println!("{sum:#?}");
     assert!(sum.faults > 0 && sum.deaths > 0 && sum.by_hand > 0 && sum.deleted > 0, "{sum:?}");
     assert!(sum.released > 0 && sum.drained > 0, "{sum:?}");
+    assert!(sum.refusals > 0 && sum.drops > 0 && small_or_full(true, sum.overruns > 0), "{sum:?}");
     // These are too rare for the sample.
     assert!(small_or_full(true, sum.rebooted > 0 && sum.freed > 0 && sum.adopted > 0 && sum.restarted > 0), "{sum:?}");
 }

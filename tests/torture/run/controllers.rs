@@ -109,7 +109,7 @@ impl Living {
     pub(super) fn cloud(&self) -> Arc<SimulatedCloud> {
         let clock = Skewed { clock: self.run.clock, by: SignedDuration::from_secs(self.actor.skew_s) };
         let cloud = SimulatedCloud::new(self.run.world.clone(), Arc::new(clock));
-        Arc::new(cloud.with_caller(self.caller).with_hooks(Arc::new(self.run.workers.clone())))
+        Arc::new(cloud.with_caller(self.caller).with_hooks(self.run.hooks(self.caller)))
     }
 
     pub(super) fn spec(&self) -> Arc<ClusterSpec> {

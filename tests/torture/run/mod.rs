@@ -1,11 +1,12 @@
 //! One run in virtual time, determined by its seed. `plan` chooses what happens, `chaos` lets requests fail and kills
 //! controllers, `controllers` runs dropscale, `old` imitates `scale.go`, `people` makes manual changes, `releases` asks for
 //! versions and `reboots` for reboots, and `checker` checks each step and the end. Every fifth seed has `workers` instead of a
-//! load balancer, and `jobs` keeps them busy.
+//! load balancer, and `jobs` keeps them busy. Some have `hooks` that run over SSH.
 
 mod chaos;
 mod checker;
 mod controllers;
+pub mod hooks;
 mod jobs;
 mod old;
 mod people;
@@ -21,7 +22,7 @@ use std::time::Duration;
 
 use chaos::Chaos;
 use checker::Checker;
-use dropscale::simulator::{Call, SharedWorld, TokioClock};
+use dropscale::simulator::{Call, SharedWorld, SshServers, TokioClock};
 use jiff::Timestamp;
 pub use plan::LATE_SEEDS;
 use plan::Plan;
@@ -80,6 +81,12 @@ pub struct Tally {
     pub rescued: u64,
     /// Workers that a person restarted while they drained.
     pub restarted: u64,
+    /// Logins that a new droplet refused.
+    pub refusals: u64,
+    /// Connections that dropped during a hook.
+    pub drops: u64,
+    /// Runs of `clone.prepare` that outlived their timeout.
+    pub overruns: u64,
     /// Reboots that dropscale started.
     pub rebooted: u64,
     /// Workers that a release removed without a successor, because it had no room.
@@ -111,6 +118,9 @@ impl Tally {
             adopted: self.adopted + other.adopted,
             rescued: self.rescued + other.rescued,
             restarted: self.restarted + other.restarted,
+            refusals: self.refusals + other.refusals,
+            drops: self.drops + other.drops,
+            overruns: self.overruns + other.overruns,
             rebooted: self.rebooted + other.rebooted,
             made_room: self.made_room + other.made_room,
             removed_last_healthy: self.removed_last_healthy + other.removed_last_healthy,
@@ -163,6 +173,7 @@ struct RandomRun {
     chaos: Arc<Mutex<Chaos>>,
     checker: Arc<Mutex<Checker>>,
     workers: Workers,
+    servers: SshServers,
 }
 
 impl RandomRun {
@@ -170,7 +181,10 @@ impl RandomRun {
         let clock = TokioClock::starting_at(Timestamp::from_second(EPOCH).unwrap());
         let world = SharedWorld::new(&plan.scenario, plan.seed, Arc::new(clock)).unwrap();
         let chaos = Arc::new(Mutex::new(Chaos::of(&plan)));
-        let workers = Workers::new(&world, Queue { unnoticed: plan.grace(), ..Queue::default() });
+        let servers = plan.servers(&world);
+        lock(&checker).servers = Some(servers.clone());
+        let queue = Queue { unnoticed: plan.grace(), servers: Some(servers.clone()), ..Queue::default() };
+        let workers = Workers::new(&world, queue);
         world.with(|world| {
             plan.set_up(world);
             if recording::folder().is_some() {
@@ -193,7 +207,7 @@ impl RandomRun {
             let witness = Arc::clone(&checker);
             world.after_each_call(move |call, world| lock(&witness).after_call(call, world));
         });
-        Self { plan, clock, world, chaos, checker, workers }
+        Self { plan, clock, world, chaos, checker, workers, servers }
     }
 
     async fn run(self) -> Result<Tally, String> {
@@ -257,12 +271,16 @@ impl RandomRun {
     }
 
     fn tally(&self, settled_after: Duration) -> Tally {
-        let (chaos, checker) = (lock(&self.chaos), lock(&self.checker));
+        let drained = lock(&self.workers.queue).idle_at.len() as u64;
+        let (chaos, checker, servers) = (lock(&self.chaos), lock(&self.checker), self.servers.log());
         Tally {
+            refusals: servers.refusals,
+            drops: servers.drops,
+            overruns: servers.overruns,
             calls: chaos.calls,
             faults: chaos.faults,
             deaths: chaos.deaths,
-            drained: lock(&self.workers.queue).idle_at.len() as u64,
+            drained,
             settled_after_s: settled_after.as_secs(),
             ..checker.tally()
         }

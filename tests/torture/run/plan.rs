@@ -10,6 +10,7 @@ use dropscale::policy::Policy;
 use dropscale::simulator::{Scenario, World};
 use fastrand::Rng;
 
+use super::hooks::LONGEST_DELAY;
 use super::jobs::LONGEST_JOB;
 
 /// The tag of a load balancer that selects droplets neither by id nor by the cluster's tag.
@@ -132,7 +133,8 @@ impl Plan {
         };
         let plan = if rng.bool() { plan.with_releases(&mut rng) } else { plan };
         let plan = if seed / LATE_SEEDS % 2 == 1 { plan.with_lag(&mut rng) } else { plan };
-        if seed % 5 == 4 { plan.with_jobs() } else { plan }
+        let plan = if seed % 5 == 4 { plan.with_jobs() } else { plan };
+        if plan.has_remote_hooks() { plan.with_remote_hooks() } else { plan }
     }
 
     /// Makes reads late by up to a minute, with the default of the timeouts that allow for that.
@@ -197,6 +199,11 @@ impl Plan {
             + Duration::from_secs(3600)
             + self.scenario.boot.time * 2
             + if self.has_jobs() { LONGEST_JOB * u32::try_from(replaced + 2).unwrap() } else { Duration::ZERO }
+            + if self.has_remote_hooks() {
+                LONGEST_DELAY * u32::try_from(replaced + 2).unwrap()
+            } else {
+                Duration::ZERO
+            }
             + (timing.longest_operation() + self.scenario.boot.time) * u32::try_from(replaced).unwrap()
     }
 }
@@ -215,6 +222,7 @@ impl fmt::Display for Plan {
             self.faults_read, self.faults_change, self.chaos
         )?;
         writeln!(f, "nearly all changes fail in the seconds {:?}", self.outage)?;
+        writeln!(f, "hooks run over SSH: {}", self.has_remote_hooks())?;
         writeln!(f, "people act every {:?}", self.people_every)?;
         for (index, actor) in self.actors.iter().enumerate() {
             writeln!(f, "{index}: {actor:?}")?;

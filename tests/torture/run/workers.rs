@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use dropscale::cluster::ClusterSpec;
 use dropscale::hook::{HookCall, HookError, Hooks};
-use dropscale::simulator::{Call, Droplet, SharedWorld, World};
+use dropscale::simulator::{Call, Droplet, SharedWorld, SshServers, World};
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep_until};
 
@@ -35,6 +35,10 @@ pub struct Queue {
     pub started_at: BTreeMap<u64, i64>,
     /// How long controllers may not know that a worker was started again.
     pub unnoticed: Duration,
+    /// Each run of `clone.prepare` on them ends by starting the worker.
+    pub servers: Option<SshServers>,
+    /// When `drain` has stopped each droplet from taking jobs, in milliseconds since 1970.
+    pub stopped_at: BTreeMap<u64, i64>,
     /// The requests that have interrupted jobs.
     pub killed: Vec<String>,
 }
@@ -64,9 +68,15 @@ impl Queue {
         self.follow_boot(id, world);
         let is_unnoticed = |at: &i64| u128::try_from(world.now_ms() - at).unwrap() < self.unnoticed.as_millis();
         let is_busy = self.idle_at.get(&id).is_none_or(|idle_at| *idle_at > Instant::now());
-        if is_busy && !self.started_at.get(&id).is_some_and(is_unnoticed) {
+        if (is_busy && !self.started_at.get(&id).is_some_and(is_unnoticed)) || self.is_started_by_hook(id) {
             self.killed.push(format!("{} {}", call.method, call.path));
         }
+    }
+
+    /// Returns true if a run of `clone.prepare` has ended after the last `drain`, or has not ended.
+    fn is_started_by_hook(&self, id: u64) -> bool {
+        let ends = |servers: &SshServers| servers.log().preparations.get(&id)?.iter().map(|(_, end)| *end).max();
+        self.servers.as_ref().and_then(ends) > self.stopped_at.get(&id).copied()
     }
 
     /// Lets a droplet take jobs again.
@@ -111,6 +121,7 @@ impl Workers {
             let queue = &mut *lock(&self.queue);
             queue.follow_boot(id, world);
             let is_on = world.droplet(id).is_ok_and(Droplet::is_on);
+            queue.stopped_at.extend(is_on.then(|| (id, world.now_ms())));
             is_on.then(|| *queue.idle_at.entry(id).or_insert(Instant::now() + queue.job_time))
         })
     }

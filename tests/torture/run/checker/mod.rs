@@ -3,6 +3,7 @@
 
 mod bounds;
 mod health;
+mod hooks;
 mod jobs;
 mod locks;
 mod ownership;
@@ -16,7 +17,7 @@ use std::time::Duration;
 
 use dropscale::cluster::{ClusterSpec, Lock, elapsed};
 use dropscale::policy::Policy;
-use dropscale::simulator::{Call, World};
+use dropscale::simulator::{Call, SshServers, World};
 use jiff::Timestamp;
 use reboots::Reboot;
 use seen::{Seen, is_check_tag, now_of};
@@ -73,6 +74,7 @@ pub struct Checker {
     made_room: Option<u64>,
     /// The reboot that each caller was asked for.
     reboots: BTreeMap<u32, Reboot>,
+    pub(super) servers: Option<SshServers>,
     broken: Option<String>,
     steps: VecDeque<String>,
     pub(super) tally: Tally,
@@ -106,6 +108,7 @@ impl Checker {
             asked: BTreeSet::new(),
             made_room: None,
             reboots: BTreeMap::new(),
+            servers: None,
             broken: None,
             steps: VecDeque::new(),
             tally: Tally::default(),
@@ -211,6 +214,8 @@ impl Checker {
         faults.extend(self.check_shutdown(call, before, now));
         faults.extend(self.check_room(call, before, now));
         faults.extend(self.check_reboot_removes_nothing(call, before));
+        faults.extend(self.check_blame(call, before, now));
+        faults.extend(self.check_prepared(before, now));
         faults.extend(self.check_unlock(call));
         if self.is_operation(call, before) {
             faults.extend(self.check_claim(call.caller, now));

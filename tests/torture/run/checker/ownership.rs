@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use super::super::controllers::caller_of;
 use super::super::plan::BALANCER_TAG;
 use super::Checker;
+use super::hooks::UNPREPARED_TAG;
 use super::seen::{Seen, is_check_tag, is_finishing_tag, is_operation_tag, is_reboot_tag, now_of};
 
 impl Checker {
@@ -81,6 +82,7 @@ impl Checker {
         let prefix = &self.spec.clone_prefix;
         let is_for_base = |tag: &str| {
             self.spec.is_base_tag(tag)
+                || tag.starts_with("dropscale:prepare:")
                 || ReleaseRecord::parse(prefix, tag).is_some()
                 || Backoff::parse(&format!("{prefix}_release"), tag).is_some()
         };
@@ -92,6 +94,8 @@ impl Checker {
             // Deleted everywhere when the release needs it no longer.
             _ if parse_replaces(tag).is_some() => was.tags.contains(tag),
             _ if is_check_tag(tag) => was.tags.contains(tag) || (is_clone && is.has_operation()),
+            _ if tag == UNPREPARED_TAG => was.tags.contains(tag) && is.is_pending(),
+            _ if tag.starts_with("dropscale-preparing:") => was.tags.contains(tag) || (is_clone && is.is_pending()),
             // The drain command runs without the lock, and can fail long after a person has kept the worker.
             _ if tag == "dropscale-drain-failed" => (is_clone && is.is_finishing()) || self.touched.contains_key(&id),
             _ if is_requested && [PROTECT_TAG, DETACHED_TAG, BALANCER_TAG, "dropscale-retired"].contains(&tag) => true,

@@ -1,0 +1,54 @@
+//! What differs in the runs whose hooks run over SSH, on droplets that have a rough first minute.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use dropscale::hook::{CloneHooks, HookCommand, Hooks, Preparation};
+use dropscale::simulator::{FirstMinute, SharedWorld, SshServers};
+use fastrand::Rng;
+
+use super::RandomRun;
+use super::plan::{ActorKind, Plan};
+
+pub const PREPARE_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The longest time by which the first minute delays one clone.
+pub const LONGEST_DELAY: Duration = Duration::from_secs(900);
+
+/// Runs `clone.prepare` on the droplet, and with `has_jobs` the programs of `Workers`, too.
+pub fn remote_hooks(timeout: Duration, has_jobs: bool) -> CloneHooks {
+    let prepare = Some(Preparation { command: HookCommand::Remote("fetch secret".to_owned()), timeout });
+    let [remote_check, remote_drain] = ["check", "drain"].map(|line| has_jobs.then(|| line.to_owned()));
+    CloneHooks { prepare, remote_check, remote_drain, records: false }
+}
+
+impl Plan {
+    /// Half of the seeds with workers have them, and a quarter of the others.
+    pub(super) fn has_remote_hooks(&self) -> bool {
+        if self.has_jobs() { self.seed / 5 % 2 == 1 } else { self.seed / 5 % 4 == 3 }
+    }
+
+    /// Neither `scale.go` nor earlier versions prepare clones.
+    pub(super) fn with_remote_hooks(mut self) -> Self {
+        self.chaos += LONGEST_DELAY / 2;
+        for actor in self.actors.iter_mut().filter(|actor| matches!(actor.kind, ActorKind::Old | ActorKind::Earlier)) {
+            actor.kind = ActorKind::Watch;
+        }
+        self
+    }
+
+    pub(super) fn servers(&self, world: &SharedWorld) -> SshServers {
+        let seed = self.seed;
+        SshServers::new(world, move |id| FirstMinute::random(&mut Rng::with_seed((seed << 24) ^ id), PREPARE_TIMEOUT))
+    }
+}
+
+impl RandomRun {
+    pub(super) fn hooks(&self, caller: u32) -> Arc<dyn Hooks> {
+        let programs = Arc::new(self.workers.clone());
+        if !self.plan.has_remote_hooks() {
+            return programs;
+        }
+        self.servers.client(caller, remote_hooks(PREPARE_TIMEOUT, self.plan.has_jobs()), programs)
+    }
+}
