@@ -231,15 +231,14 @@ fn a_dropped_connection_rejects_no_release() {
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn what_ssh_says_is_not_the_output_of_a_command() {
     let workers = Workers::start(0, Key::Unrestricted, "");
-    // Without a shared connection, `ssh` itself reports the loss.
-    let ssh = fs::read_to_string(workers.0.path("ssh"))
-        .unwrap()
-        .replace("exec /usr/bin/ssh", "echo banner >&2; exec /usr/bin/ssh -S none");
-    workers.0.write("ssh", &ssh);
+    // Without a shared connection, `ssh` itself reports the loss. Its output is copied, which shows when the login has finished.
+    let start = "echo banner >&2; mkfifo ~/$$; tee -a ~/received < ~/$$ & exec > ~/$$ /usr/bin/ssh -S none";
+    workers.0.write("ssh", &fs::read_to_string(workers.0.path("ssh")).unwrap().replace("exec /usr/bin/ssh", start));
     let pipe = workers.0.pipe("base/pipe");
     workers.hook("base", "check", "cat ~/pipe");
     let mut run = workers.spawn("run -- check");
     let _running = run.wait_for_reader(&pipe);
+    poll::until("login", || fs::read_to_string(workers.0.path("received")).unwrap().contains("dropscale-ready"));
     workers.0.disconnect("base");
     run.expect("connection lost");
     run.child.wait().unwrap();
