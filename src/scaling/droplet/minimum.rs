@@ -65,7 +65,9 @@ pub fn may_serve(member: &Member, observation: &Observation, spec: &ClusterSpec)
     // Lists are updated late, so the load balancer's own list counts as well.
     let is_listed = balancer.is_some_and(|balancer| balancer.has(droplet.id));
     let is_young = elapsed(droplet.created_at, observation.at) <= spec.timing.boot;
-    if member.health == Health::Unhealthy || droplet.finishing().is_some() {
+    // A worker that cannot be reached has no such time until the fault has lasted. It may well be working.
+    let is_failing = member.health == Health::Unhealthy && (member.failing_since.is_some() || !spec.has_own_checks());
+    if is_failing || droplet.finishing().is_some() {
         return false;
     }
     match (droplet.status, balancer.map(|balancer| &balancer.membership)) {
