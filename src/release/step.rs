@@ -9,7 +9,7 @@ use super::verdict::Evidence;
 use super::{Blockage, Rollout, is_replaceable};
 use crate::cluster::{
     Backoff, ClusterSpec, DropletId, FailureClass, Member, Nonce, Observation, RETIRED_TAG, ReleaseFailure,
-    ReleaseState, Verdict, Version,
+    ReleaseState, UNPREPARED_TAG, Verdict, Version,
 };
 use crate::policy::{NotReleased, Policy, Refusal};
 
@@ -224,6 +224,10 @@ impl Rollout<'_> {
     /// The step for new droplets that have started.
     fn examine(&self, new: &[&Member]) -> Result<NextStep, Refusal> {
         if let Some(detached) = new.iter().find(|new| new.stage().is_detached()) {
+            // A person has taken it over before it was prepared. It cannot be put back, so another one has to be created.
+            if detached.droplet.has_tag(UNPREPARED_TAG) {
+                return Ok(NextStep::Do(StepAction::Keep(vec![detached.droplet.id])));
+            }
             let (name, id) = (detached.droplet.name.clone(), detached.droplet.id);
             let has_balancer = self.spec.has_load_balancer();
             return Err(
