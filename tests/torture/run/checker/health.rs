@@ -54,7 +54,9 @@ impl Checker {
         let id = acts_on(call).filter(|id| !is_out(id))?;
         let is_working = before.get(&id).is_some_and(|d| d.answers && d.status == "active");
         let is_alone = !self.in_rotation(before).any(|d| d.answers);
-        let is_last_healthy = !self.has_jobs && is_working && is_alone && self.is_health_known(now);
+        // `scale.go` takes no lock, and may have deleted the other one after the last check.
+        let is_known = self.is_health_known(now) && self.is_calm(now);
+        let is_last_healthy = !self.has_jobs && is_working && is_alone && is_known;
         self.tally.removed_last_healthy += u64::from(is_last_healthy && self.given_up.contains(&id));
         (is_last_healthy && self.joined.contains(&id))
             .then(|| format!("droplet {id} is shut down although no other droplet is healthy"))
