@@ -79,15 +79,8 @@ fn many(arguments: &Arguments) -> ExitCode {
             if number >= arguments.seeds {
                 return sum;
             }
-            let seed = arguments.from + number * arguments.step;
-            match run::start(seed, false) {
-                Ok(tally) => {
-                    // A test pins one such seed, and needs another one when requests change.
-                    if tally.removed_last_healthy > 0 {
-                        println!("seed {seed}: people removed the last healthy clone");
-                    }
-                    sum = sum.and(tally);
-                }
+            match run::start(arguments.from + number * arguments.step, false) {
+                Ok(tally) => sum = sum.and(tally),
                 Err(found) if broken.fetch_add(1, Ordering::Relaxed) < arguments.show => println!("{found}\n"),
                 Err(found) => println!("seed {}: {}\n", found.seed, found.what),
             }

@@ -29,8 +29,7 @@ fn nothing_is_lost_with_an_api_that_answers_late() {
 
 #[test]
 fn people_may_remove_a_clone_that_they_took_out_while_nothing_serves() {
-    let tally = run::start(17768, false).unwrap();
-    assert!(tally.removed_last_healthy > 0, "this seed does not have that situation any more. `examples/torture.rs` prints those that have");
+    assert_eq!(run::remove_last_healthy_clone().unwrap().removed_last_healthy, 1);
 }
 
 fn try_seeds(first: u64, count: u64) {

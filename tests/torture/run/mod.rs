@@ -25,7 +25,7 @@ use checker::Checker;
 use dropscale::simulator::{Call, SharedWorld, SshServers, TokioClock};
 use jiff::Timestamp;
 pub use plan::LATE_SEEDS;
-use plan::Plan;
+use plan::{Actor, ActorKind, Plan};
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
 use workers::{Queue, Workers};
@@ -134,12 +134,28 @@ impl Tally {
 
 /// Makes the run of a seed. `verbose` prints each step.
 pub fn start(seed: u64, verbose: bool) -> Result<Tally, Broken> {
-    let plan = Arc::new(Plan::of(seed));
+    follow(Plan::of(seed), verbose, RandomRun::run)
+}
+
+/// Repeats what seed 17768 once did. A seed loses such a rare situation whenever a request is added.
+#[allow(dead_code, reason = "the example only runs seeds")]
+pub fn remove_last_healthy_clone() -> Result<Tally, Broken> {
+    let plan = Plan::of(17768);
+    let actors = vec![Actor { kind: ActorKind::Terminal, ..plan.next }];
+    follow(Plan { actors, ..plan }, false, RandomRun::remove_last_healthy_clone)
+}
+
+fn follow(
+    plan: Plan,
+    verbose: bool,
+    script: impl AsyncFnOnce(RandomRun) -> Result<Tally, String>,
+) -> Result<Tally, Broken> {
+    let (seed, plan) = (plan.seed, Arc::new(plan));
     let checker = Arc::new(Mutex::new(Checker::of(&plan, verbose)));
     let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     let ended = runtime.block_on(async {
         let run = RandomRun::begin(plan, Arc::clone(&checker));
-        let ended = run.clone().run().await;
+        let ended = script(run.clone()).await;
         run.record();
         ended
     });

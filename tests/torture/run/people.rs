@@ -1,19 +1,20 @@
 //! Manual changes to the cluster.
 
 use std::collections::BTreeSet;
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use dropscale::cloud::{Cloud, NewDroplet};
 use dropscale::cluster::{DropletId, PROTECT_TAG};
 use dropscale::observe::{MetricSelection, Observer};
-use dropscale::scaling::adopt;
-use dropscale::simulator::World;
+use dropscale::scaling::{Change, Operation, Selection, adopt};
+use dropscale::simulator::{Droplet, World};
 use fastrand::Rng;
 use tokio::time::sleep;
 
 use super::controllers::ADOPTER;
-use super::{RandomRun, lock};
+use super::{RandomRun, Tally, lock};
 
 impl RandomRun {
     /// Makes manual changes from time to time, until the faults end.
@@ -31,6 +32,31 @@ impl RandomRun {
                 }
             });
         }
+    }
+
+    /// People take a clone out of the load balancer, all other droplets fall sick, and people confirm the removal of the first.
+    pub(super) async fn remove_last_healthy_clone(self) -> Result<Tally, String> {
+        lock(&self.chaos).end(false);
+        self.world.with(World::stop_faults);
+        let person = self.life(self.plan.actors[0], 1);
+        let run = async |change| {
+            person.controller(person.nonces()).run(Operation::requested(change), Arc::new(|_| {}), pending()).await
+        };
+        run(Change::Up(1)).await;
+        let clone = self.world.with(|world| {
+            let is_clone = |droplet: &&Droplet| droplet.tags.contains(&self.plan.spec.ownership_tag());
+            let clone = world.droplets().find(is_clone).unwrap().id;
+            let members = world.droplets().filter(|droplet| droplet.tags.contains(&self.plan.spec.tag));
+            for id in members.map(|droplet| droplet.id).collect::<Vec<_>>() {
+                world.set_unhealthy(id, id != clone);
+            }
+            world.detach_by_hand(clone);
+            lock(&self.checker).people("detach one, and make the others sick", clone, world);
+            clone
+        });
+        self.wait(Duration::from_secs(1800)).await?;
+        run(Change::Down(Selection::Droplets(vec![DropletId(clone)]))).await;
+        Ok(self.tally(Duration::ZERO))
     }
 
     /// Changes a droplet other than the base. Returns the change and the droplet.
