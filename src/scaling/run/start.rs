@@ -2,6 +2,9 @@
 //! cooldown.
 
 use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::lease::Lease;
 use super::{BackoffScope, Run};
@@ -10,6 +13,8 @@ use crate::cluster::{Lock, Marker, Observation, Pause, Role, TemporaryLimits, el
 use crate::policy::Refusal;
 use crate::scaling::result::Stop;
 use crate::scaling::{Phase, Plan};
+
+const SLOW_READ: Duration = Duration::from_secs(10);
 
 impl Run {
     /// Plans, locks the cluster, and plans again. The returned plan is current, and no other operation is running. If
@@ -27,11 +32,19 @@ impl Run {
             observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id
         };
         let lease = || Lease::new(Arc::clone(&self.cloud), Arc::clone(&self.spec), base, self.nonce.clone());
-        let base_tags = start.noting_delay(self.lease.get_or_init(lease).acquire()).await?;
+        let mut base_tags = start.noting_delay(self.lease.get_or_init(lease).acquire()).await?;
+        let locked_at = Instant::now();
         self.check_pause(&base_tags)?;
         // A list that shows this lock also shows what earlier operations have written.
         let is_current = |seen: &Observation| seen.locks.iter().any(|lock| lock.nonce == self.nonce);
         let mut observation = start.read_cluster_until(is_current).await?;
+        // Limits and pauses take no lock, so a person may have changed them during a slow read.
+        if locked_at.elapsed() > SLOW_READ
+            && let Some(current) = start.read_droplet(base).await?
+        {
+            base_tags = current.tags;
+            self.check_pause(&base_tags)?;
+        }
         self.check_backoff(&observation)?;
         for tag in &observation.lost.restorable {
             start.tag(tag, base).await?;
