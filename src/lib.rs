@@ -17,6 +17,7 @@ pub mod config;
 pub mod doctor;
 pub mod findings;
 pub mod glossary;
+mod hang;
 #[doc(hidden)]
 pub mod hook;
 mod input;

@@ -1,7 +1,7 @@
 //! Keeps the requests of the last two weeks for the next command. The forecast needs them, and reading them takes 27 requests to the API.
 
 use std::fs;
-use std::io::Write;
+use std::io::{BufReader, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,9 +10,13 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::{ClusterSpec, Sample, Series, elapsed};
+use crate::hang::{FILE_LIMIT, block_unless_hanging};
 
 /// The file is written again after this time. Until then, the newest samples are read from the API, which costs nothing extra.
 const MAX_AGE: Duration = Duration::from_secs(30 * 60);
+
+/// A longer file is damaged.
+const MAX_BYTES: u64 = 32 << 20;
 
 /// The content of the file.
 #[derive(Serialize, Deserialize)]
@@ -45,16 +49,31 @@ impl RequestCache {
     /// Returns the samples. An unreadable file is like none.
     #[must_use]
     pub fn load(&self) -> Series {
-        let cached = fs::read(&self.path).ok().and_then(|bytes| serde_json::from_slice::<CachedRequests>(&bytes).ok());
+        self.unless_hanging(Self::read).unwrap_or_default()
+    }
+
+    /// Writes the samples, unless the file is new enough. Without the file, the next command only sends more requests.
+    pub fn save(&self, requests: &Series) {
+        let requests = requests.clone();
+        self.unless_hanging(move |cache| cache.update(&requests));
+    }
+
+    fn unless_hanging<T: Send + 'static>(&self, call: impl FnOnce(&Self) -> T + Send + 'static) -> Option<T> {
+        let cache = self.clone();
+        block_unless_hanging(self.path.display().to_string(), FILE_LIMIT, move || call(&cache)).ok()
+    }
+
+    fn read(&self) -> Series {
+        let file = fs::File::open(&self.path).ok().map(|file| BufReader::new(file.take(MAX_BYTES)));
+        let cached = file.and_then(|file| serde_json::from_reader::<_, CachedRequests>(file).ok());
         let samples = cached.filter(|cached| cached.source == self.source).map(|cached| cached.samples);
         let sample = |(at, value)| Some(Sample { at: Timestamp::from_second(at).ok()?, value });
         Series::new(samples.into_iter().flatten().filter_map(sample))
     }
 
-    /// Writes the samples, unless the file is new enough. Without the file, the next command only sends more requests.
-    pub fn save(&self, requests: &Series) {
+    fn update(&self, requests: &Series) {
         let Some(newest) = requests.last() else { return };
-        if self.load().last().is_some_and(|known| elapsed(known.at, newest.at) < MAX_AGE) {
+        if self.read().last().is_some_and(|known| elapsed(known.at, newest.at) < MAX_AGE) {
             return;
         }
         let samples = requests.samples().iter();

@@ -13,6 +13,7 @@ use serde_json::Value;
 use super::{SampleSource, SourceError, SourceValue, TIMEOUT, parse_value, quote};
 use crate::cloud::Window;
 use crate::cluster::{Sample, ServerAccess};
+use crate::hang::{FILE_LIMIT, unless_hanging};
 use crate::input::read_small_file;
 use crate::sandbox::explain_io;
 
@@ -37,7 +38,7 @@ impl Prometheus {
     }
 
     /// Creates the client at the first call that can.
-    fn client(&self) -> Result<&Client, SourceError> {
+    async fn client(&self) -> Result<&Client, SourceError> {
         if let Some(client) = self.client.get() {
             return Ok(client);
         }
@@ -46,7 +47,7 @@ impl Prometheus {
         let builder = match &self.access.ca_file {
             // Without TLS, it is on this machine or in a private network.
             _ if self.url.starts_with("http:") => builder.no_proxy().tls_certs_only([]),
-            Some(path) => builder.tls_certs_only(read_authorities(path)?),
+            Some(path) => builder.tls_certs_only(read_authorities(path).await?),
             None => builder,
         };
         let client = builder.build().map_err(|_| SourceError::Failed("cannot create an HTTP client".to_owned()))?;
@@ -56,9 +57,9 @@ impl Prometheus {
     /// Returns the document of a successful response.
     async fn get(&self, path: &str, parameters: &[(&str, String)]) -> Result<Value, SourceError> {
         let url = format!("{}/api/v1/{path}", self.url.trim_end_matches('/'));
-        let request = self.client()?.get(url).query(&[("query", &self.query)]).query(parameters);
+        let request = self.client().await?.get(url).query(&[("query", &self.query)]).query(parameters);
         let request = self.access.tenant.iter().fold(request, |request, tenant| request.header(TENANT_HEADER, tenant));
-        let request = self.authorize(request)?;
+        let request = self.authorize(request).await?;
         let mut response = request.send().await.map_err(|error| self.unreachable(&error))?;
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(|error| self.unreachable(&error))? {
@@ -71,9 +72,9 @@ impl Prometheus {
     }
 
     /// Adds the credentials. They are read each time, so that they can be rotated.
-    fn authorize(&self, request: RequestBuilder) -> Result<RequestBuilder, SourceError> {
+    async fn authorize(&self, request: RequestBuilder) -> Result<RequestBuilder, SourceError> {
         let Some(path) = &self.credentials_file else { return Ok(request) };
-        let text = read_small_file(path).map_err(|error| unusable(path, &explain_io(&error)))?;
+        let text = read(path).await?;
         if TOKEN_PREFIXES.iter().any(|prefix| text.contains(prefix)) {
             return Err(unusable(path, "it contains a token of DigitalOcean"));
         }
@@ -102,8 +103,14 @@ impl Prometheus {
     }
 }
 
-fn read_authorities(path: &Path) -> Result<Vec<Certificate>, SourceError> {
-    let text = read_small_file(path).map_err(|error| unusable(path, &explain_io(&error)))?;
+async fn read(path: &Path) -> Result<String, SourceError> {
+    let file = path.to_owned();
+    let text = unless_hanging(path.display().to_string(), FILE_LIMIT, move || read_small_file(&file)).await;
+    text.flatten().map_err(|error| unusable(path, &explain_io(&error)))
+}
+
+async fn read_authorities(path: &Path) -> Result<Vec<Certificate>, SourceError> {
+    let text = read(path).await?;
     let found = Certificate::from_pem_bundle(text.as_bytes()).ok().filter(|found| !found.is_empty());
     found.ok_or_else(|| unusable(path, "it has no certificate in PEM format"))
 }
@@ -228,8 +235,8 @@ mod tests {
         assert_eq!(parse_range(&document), []);
     }
 
-    #[test]
-    fn the_token_of_digitalocean_is_never_sent() {
+    #[tokio::test]
+    async fn the_token_of_digitalocean_is_never_sent() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "dop_v1_0123\n").unwrap();
         let source = Prometheus::new(
@@ -238,7 +245,7 @@ mod tests {
             Some(file.path().to_owned()),
             ServerAccess::default(),
         );
-        let error = futures::FutureExt::now_or_never(source.current()).unwrap().unwrap_err().to_string();
+        let error = source.current().await.unwrap_err().to_string();
         assert!(error.contains("a token of DigitalOcean") && !error.contains("0123"), "{error}");
     }
 }

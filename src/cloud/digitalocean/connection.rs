@@ -15,6 +15,7 @@ use super::http::{Headers, Http, Response};
 use super::options::ClientOptions;
 use super::rate_limit::{Admission, Priority, RateLimiter};
 use crate::cloud::{ApiRequest, CloudError, CloudErrorKind, RecentRequests, Result, SentRequest, ServerClock, Usage};
+use crate::hang::{FILE_LIMIT, unless_hanging};
 use crate::text;
 
 /// The longest wait for the minute's limit: one minute and some margin.
@@ -130,7 +131,7 @@ impl Connection {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
-            if failure.error.kind == CloudErrorKind::InvalidToken && self.has_new_token(&token) {
+            if failure.error.kind == CloudErrorKind::InvalidToken && self.has_new_token(&token).await {
                 continue;
             }
             match self.options.retry.delay(attempt, started_at.elapsed(), &failure, fastrand::f64()) {
@@ -233,15 +234,16 @@ impl Connection {
     }
 
     /// Reads the token again after the server has rejected it. Returns true if it was replaced.
-    fn has_new_token(&self, rejected: &SecretString) -> bool {
-        let mut token = self.token();
+    async fn has_new_token(&self, rejected: &SecretString) -> bool {
         let is_same = |token: &SecretString| token.expose_secret() == rejected.expose_secret();
-        if is_same(&token)
-            && let Some(new) = self.options.token_source.as_ref().and_then(|source| source())
+        if is_same(&self.token())
+            && let Some(source) = self.options.token_source.clone()
+            && let Ok(Some(new)) = unless_hanging("the token".to_owned(), FILE_LIMIT, move || source()).await
+            && !is_same(&new)
         {
-            *token = new;
+            *self.token() = new;
         }
-        !is_same(&token)
+        !is_same(&self.token())
     }
 
     fn elapsed(&self) -> Duration {
