@@ -1,6 +1,6 @@
 //! Runs a program on this machine. It gets none of our own variables, since those may contain the token.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -10,10 +10,11 @@ use process_wrap::tokio::{CommandWrap, CommandWrapper, ProcessSession};
 use rustix::fs::{Access, access};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use super::{HookCall, HookEnd, HookError, Hooks, describe_failure};
+use crate::hang::unless_hanging;
 use crate::sandbox::{explain_exit, explain_io};
 
 /// The most bytes of each output that are kept.
@@ -21,6 +22,9 @@ const MAX_OUTPUT_BYTES: usize = 4096;
 
 /// How long the output may take after the program has ended. What it has started in the background can keep the pipe open.
 const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// A program that has not started by then is on a drive that hangs.
+const START_LIMIT: Duration = Duration::from_secs(30);
 
 const NO_SHELL: &str = r#"there is no such program. No shell reads the text, so write a list: ["PROGRAM", "ARGUMENT"], or ["sh", "-c", "LINE"]"#;
 
@@ -56,24 +60,12 @@ pub async fn run_here(call: HookCall) -> HookEnd {
 }
 
 async fn wait_for_exit(call: HookCall, out: &mut Vec<u8>, errors: &mut Vec<u8>) -> Result<ExitStatus, HookError> {
-    let HookCall { words, variables, limit, has_output } = call;
-    let cannot_run = |error: std::io::Error| {
-        let is_line =
-            error.kind() == ErrorKind::NotFound && words.first().is_some_and(|program| is_command_line(program));
-        HookError::CannotRun(if is_line { NO_SHELL.to_owned() } else { explain_io(&error) })
-    };
-    let (program, arguments) = words.split_first().ok_or_else(|| HookError::CannotRun("no command".to_owned()))?;
-    let inherited = ["PATH", "HOME", "LANG"].into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
-    let output = || if has_output { Stdio::piped() } else { Stdio::null() };
-    let mut command = Command::new(program);
-    command.args(arguments).env_clear().envs(inherited).envs(variables);
-    // Its own session has no terminal, so a question fails at once. In our session, it would suspend the program.
-    ProcessSession.pre_spawn(&mut command, &CommandWrap::from(Command::new(program))).map_err(cannot_run)?;
-    let mut child = command.stdin(Stdio::null()).stdout(output()).stderr(output()).spawn().map_err(cannot_run)?;
-    let mut group = RunningGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
+    let cannot_run = |error: io::Error| HookError::CannotRun(explain_io(&error));
+    let (limit, name) = (call.limit, format!("the start of {}", call.words.first().map_or("", String::as_str)));
+    let (mut child, mut group) = unless_hanging(name, START_LIMIT, move || start(call)).await.map_err(cannot_run)??;
+    let (mut stdout, mut stderr) = (child.stdout.take(), child.stderr.take());
     let status = {
-        let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
-        let mut reading = Box::pin(futures::future::join(read_end(stdout, out), read_end(stderr, errors)));
+        let mut reading = Box::pin(futures::future::join(read_end(&mut stdout, out), read_end(&mut stderr, errors)));
         let ending = async {
             tokio::select! {
                 _ = &mut reading => child.wait().await,
@@ -87,7 +79,38 @@ async fn wait_for_exit(call: HookCall, out: &mut Vec<u8>, errors: &mut Vec<u8>) 
     };
     // What it has started in the background may continue.
     group.0 = None;
+    let open_pipes = [stdout.map(TryInto::try_into), stderr.map(TryInto::try_into)];
+    open_pipes.into_iter().flatten().flatten().for_each(discard);
     Ok(status)
+}
+
+/// Blocks until the program has been loaded from its file.
+fn start(HookCall { words, variables, has_output, .. }: HookCall) -> Result<(Child, RunningGroup), HookError> {
+    let (program, arguments) = words.split_first().ok_or_else(|| HookError::CannotRun("no command".to_owned()))?;
+    let cannot_run = |error: io::Error| {
+        let is_line = error.kind() == ErrorKind::NotFound && is_command_line(program);
+        HookError::CannotRun(if is_line { NO_SHELL.to_owned() } else { explain_io(&error) })
+    };
+    let output = || if has_output { Stdio::piped() } else { Stdio::null() };
+    let mut command = isolated(program).map_err(cannot_run)?;
+    command.args(arguments).envs(variables).stdin(Stdio::null()).stdout(output()).stderr(output());
+    let child = command.spawn().map_err(cannot_run)?;
+    let group = RunningGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
+    Ok((child, group))
+}
+
+fn isolated(program: &str) -> io::Result<Command> {
+    let inherited = ["PATH", "HOME", "LANG"].into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
+    let mut command = Command::new(program);
+    command.env_clear().envs(inherited);
+    // Its own session has no terminal, so a question fails at once. In our session, it would suspend the program.
+    ProcessSession.pre_spawn(&mut command, &CommandWrap::from(Command::new(program)))?;
+    Ok(command)
+}
+
+/// A program in the background dies when it writes to a pipe that nobody reads. `cat` keeps reading, also after dropscale has exited.
+fn discard(pipe: Stdio) {
+    let _ = isolated("cat").and_then(|mut cat| cat.stdin(pipe).stdout(Stdio::null()).stderr(Stdio::null()).spawn());
 }
 
 fn is_command_line(program: &str) -> bool {
@@ -114,14 +137,15 @@ pub fn is_executable(program: &str) -> bool {
     std::env::split_paths(&folders).any(|folder| is_runnable(&folder.join(program)))
 }
 
-/// Reads a pipe until it closes, and keeps its last bytes.
-async fn read_end(pipe: Option<impl AsyncRead + Unpin>, kept: &mut Vec<u8>) {
-    let Some(mut pipe) = pipe else { return };
+/// Reads a pipe until it closes, and keeps its last bytes. Then there is no pipe any more.
+async fn read_end(open: &mut Option<impl AsyncRead + Unpin>, kept: &mut Vec<u8>) {
+    let Some(pipe) = open else { return };
     let mut chunk = vec![0; 4 * MAX_OUTPUT_BYTES];
     while let Ok(length @ 1..) = pipe.read(&mut chunk).await {
         kept.extend_from_slice(&chunk[..length]);
         kept.drain(..kept.len().saturating_sub(MAX_OUTPUT_BYTES));
     }
+    *open = None;
 }
 
 /// The process group of a running program. Dropping this kills the program and its children.
