@@ -11,6 +11,7 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::json;
 use crate::program::options::OutputFormat;
 use crate::program::session::Session;
+use crate::service::find_config_in_use;
 
 /// Adds `--check` to the command.
 pub fn add_flag(info: Command) -> Command {
@@ -24,7 +25,9 @@ pub fn is_check(matches: &ArgMatches) -> bool {
 
 /// Fails if the service would not start with the configuration.
 pub fn check(global: &Global, environment: &Environment, console: Console) -> Result<Exit, Failure> {
-    let config = ProgramConfig::load(&Flags { any_cluster: true, ..global.flags.clone() }, environment)?.config;
+    let file = find_config_in_use(environment).or_else(|| global.flags.config.clone());
+    let flags = Flags { any_cluster: true, config: file, ..global.flags.clone() };
+    let config = ProgramConfig::load(&flags, environment)?.config;
     config.warnings.iter().for_each(|warning| console.warn(warning));
     let text = "The configuration is valid";
     console.show(|| json!({ "success": true, "msg": text }), || format!("{text}\n"))?;

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use crate::cloud::digitalocean::Client;
 use crate::cluster::Group;
-use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, ProgramConfig, current_value};
+use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, current_value};
 use crate::program::cluster_flags::ClusterFlags;
 use crate::program::config_watch::{ConfigWatch, keep_identity};
 use crate::program::console::{Console, Style, safe};
@@ -23,6 +23,7 @@ use crate::program::session::{Session, random_nonces, shut_down};
 use crate::program::subject::Unconfigured;
 use crate::program::unfinished::unfinished;
 use crate::recording::{Recorder, record_state};
+use crate::ssh::ConfiguredHooks;
 use crate::text::add_flags;
 use crate::tui::{self, Colors, Options, Theme, ThemeError, TuiError};
 use crate::worker::{self, AccountSetup, ClusterSetup, Command, Handle, Setup};
@@ -124,13 +125,8 @@ fn show_clusters(
     let handle = start(&runtime, Arc::clone(&session.client), setup);
     repeat_warnings(&handle, config, global, environment);
     let flags = Flags { any_cluster: true, ..global.flags.clone() };
-    let (environment, hooks) = (environment.clone(), Arc::clone(&session.hooks));
-    let reload = move || {
-        let new = ProgramConfig::load(&flags, &environment)?;
-        hooks.configure(&new.config.ssh, &new.hooks);
-        Ok(new.config)
-    };
-    runtime.spawn(follow_configuration(config.clone(), reload, handle.commands.clone(), options));
+    let source = (flags, environment.clone(), Arc::clone(&session.hooks));
+    runtime.spawn(follow_configuration(config.clone(), source, handle.commands.clone(), options));
     show(runtime, &handle, shown, session.recorder.clone())
 }
 
@@ -148,17 +144,19 @@ fn repeat_warnings(handle: &Handle, config: &Config, global: &Global, environmen
 /// Applies changes of the configuration file while the interface is open.
 async fn follow_configuration(
     mut config: Config,
-    reload: impl Fn() -> Result<Config, ConfigErrors>,
+    (flags, environment, hooks): (Flags, Environment, Arc<ConfiguredHooks>),
     commands: mpsc::Sender<Command>,
     options: watch::Sender<Options>,
 ) {
     let mut watch = ConfigWatch::new(&config);
     while !commands.is_closed() {
         sleep(CHECK_INTERVAL).await;
-        if !watch.is_changed() {
+        if !watch.is_changed().await {
             continue;
         }
-        for command in apply_configuration(&mut config, reload(), &options) {
+        let Some(new) = watch.load(&flags, &environment).await else { continue };
+        let new = new.inspect(|new| hooks.configure(&new.config.ssh, &new.hooks)).map(|new| new.config);
+        for command in apply_configuration(&mut config, new, &options) {
             // The interface is closing.
             let _ = commands.send(command).await;
         }

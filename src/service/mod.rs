@@ -1,15 +1,17 @@
 //! `auto --watch`: scales clusters until it is stopped, without a terminal. What happens is logged.
 //!
 //! `clusters` runs the workers, and `documents` prints their evaluations for programs. `alerts` finds events that users should
-//! know about, and `notify` sends them. `server` answers HTTP requests with the page of `metrics` and the operations of `function`.
+//! know about, `notify` queues them, and `send` sends one. `server` answers HTTP requests with the page of `metrics` and the operations of `function`.
 
 mod alerts;
 mod args;
 mod clusters;
+mod config_in_use;
 mod documents;
 mod function;
 mod metrics;
 mod notify;
+mod send;
 mod server;
 mod supervisor;
 
@@ -23,8 +25,9 @@ use tokio::time::{MissedTickBehavior, interval};
 use self::alerts::{Alerts, Notification};
 pub use self::args::AutoArgs;
 use self::clusters::Clusters;
+pub(crate) use self::config_in_use::find_config_in_use;
 use self::notify::Notifier;
-pub(crate) use self::notify::send_test;
+pub(crate) use self::send::send_test;
 use self::server::Server;
 use self::supervisor::{Heartbeat, ReloadRequests};
 use crate::config::{Config, Environment, Flags, NotifyEvent, ProgramConfig};
@@ -58,7 +61,8 @@ pub async fn run(
     } else {
         Session::open(global, environment, console)
     }?;
-    let (mut config, mut watch) = (session.config.clone(), ConfigWatch::new(&session.config));
+    let (mut config, watch) = (session.config.clone(), ConfigWatch::new(&session.config));
+    config_in_use::publish(&session.config, environment);
     let listener = server::listen(args, console).await?;
     let mut signals = Signals::listen()?;
     let mut reloads = ReloadRequests::listen(&mut signals)?;
@@ -72,7 +76,7 @@ pub async fn run(
     let mut notifier = Notifier::start(&session.config.notify);
     tracing::info!("Started dropscale {} for {}", env!("CARGO_PKG_VERSION"), clusters.names());
     let (mut alerts, mut heartbeat) = (HashMap::new(), Heartbeat::default());
-    let mut file = ConfigFile { args, global, environment, session: &session, is_invalid: false };
+    let mut file = ConfigFile { args, global, environment, session: &session, watch, is_invalid: false };
     let mut checks = interval(CHECK_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -82,7 +86,7 @@ pub async fn run(
             () = reloads.receive() => {
                 supervisor::notify("RELOADING=1");
                 crate::ssh::retry_logins();
-                if let Some(new) = file.read(&clusters, &notifier) {
+                if let Some(new) = file.read(&clusters, &notifier).await {
                     if new.api_url != session.config.api_url {
                         tracing::warn!("Restart dropscale to use the new api_url");
                     }
@@ -92,7 +96,7 @@ pub async fn run(
                 supervisor::notify("READY=1");
             }
             _ = checks.tick() => {
-                if watch.is_changed() && let Some(mut new) = file.read(&clusters, &notifier) {
+                if file.watch.is_changed().await && let Some(mut new) = file.read(&clusters, &notifier).await {
                     let waiting = keep_identity(&mut new, &config);
                     if !waiting.is_empty() {
                         tracing::warn!("Reload or restart dropscale to use the new {}", waiting.join(", "));
@@ -148,16 +152,17 @@ struct ConfigFile<'a> {
     global: &'a Global,
     environment: &'a Environment,
     session: &'a Session,
+    watch: ConfigWatch,
     is_invalid: bool,
 }
 
 impl ConfigFile<'_> {
     /// Reads it again. An invalid one changes nothing.
-    fn read(&mut self, clusters: &Clusters<'_>, notifier: &Notifier) -> Option<Config> {
+    async fn read(&mut self, clusters: &Clusters<'_>, notifier: &Notifier) -> Option<Config> {
         const PROBLEM: &str =
             "the configuration is invalid. dropscale goes on with the old one, but cannot be restarted";
-        let loaded =
-            ProgramConfig::load(&Flags { any_cluster: self.args.all, ..self.global.flags.clone() }, self.environment);
+        let flags = Flags { any_cluster: self.args.all, ..self.global.flags.clone() };
+        let loaded = self.watch.load(&flags, self.environment).await?;
         if std::mem::replace(&mut self.is_invalid, loaded.is_err()) != self.is_invalid {
             // The mistakes stay in the log, since they can quote a secret.
             let (event, resolved, text) = if self.is_invalid {

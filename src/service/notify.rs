@@ -2,22 +2,17 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
-use reqwest::StatusCode;
-use reqwest::redirect::Policy;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, timeout};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::alerts::Notification;
-use crate::config::{Notify, Receiver, SecretUrl};
-use crate::hook::{HookCall, Hooks, Processes};
+use super::send::{SendError, send};
+use crate::config::{Notify, Receiver};
 
 /// Notifications that wait for their first attempt. Further ones are dropped.
 const MAX_WAITING: usize = 100;
-
-/// How long a receiver may take for a notification.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The time between two heartbeats.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
@@ -29,26 +24,18 @@ const MAX_DELAY: Duration = Duration::from_secs(300);
 /// A notification that is older than this is not sent again.
 const MAX_AGE: Duration = Duration::from_secs(86_400);
 
-/// The variables that a command gets, and the fields of the document that they have.
-const VARIABLES: [(&str, &str); 6] = [
-    ("DROPSCALE_ID", "id"),
-    ("DROPSCALE_TIME", "time"),
-    ("DROPSCALE_CLUSTER", "cluster"),
-    ("DROPSCALE_EVENT", "event"),
-    ("DROPSCALE_RESOLVED", "resolved"),
-    ("DROPSCALE_MESSAGE", "message"),
-];
-
 /// Sends notifications to the configured receivers.
 pub struct Notifier {
     receivers: Vec<(Notify, mpsc::Sender<(Instant, Notification)>)>,
     last_heartbeat: Option<Instant>,
+    /// The heartbeats that are being sent, or whose receiver has asked for a pause.
+    heartbeats: Vec<(Receiver, JoinHandle<()>)>,
 }
 
 impl Notifier {
     /// Starts a task for each receiver on the current runtime. They end with this value.
     pub fn start(config: &[Notify]) -> Self {
-        let mut notifier = Self { receivers: Vec::new(), last_heartbeat: None };
+        let mut notifier = Self { receivers: Vec::new(), last_heartbeat: None, heartbeats: Vec::new() };
         notifier.configure(config);
         notifier
     }
@@ -77,14 +64,10 @@ impl Notifier {
             return;
         }
         self.last_heartbeat = Some(Instant::now());
-        for (notify, _) in &self.receivers {
-            if let Receiver::Heartbeat(url) = &notify.receiver {
-                let (url, receiver) = (url.clone(), notify.receiver.to_string());
-                tokio::spawn(async move {
-                    if let Err(error) = request(&url, None).await {
-                        tracing::info!("Cannot send the {receiver} ({error})");
-                    }
-                });
+        self.heartbeats.retain(|(_, task)| !task.is_finished());
+        for (Notify { receiver, .. }, _) in &self.receivers {
+            if matches!(receiver, Receiver::Heartbeat(_)) && self.heartbeats.iter().all(|(busy, _)| busy != receiver) {
+                self.heartbeats.push((receiver.clone(), tokio::spawn(beat(receiver.clone()))));
             }
         }
     }
@@ -100,8 +83,16 @@ impl Notifier {
     }
 }
 
+async fn beat(receiver: Receiver) {
+    let Err(error) = send(&receiver, &Value::Null).await else { return };
+    tracing::info!("Cannot send the {receiver} ({error})");
+    if let SendError::Busy { pause, .. } = error {
+        sleep(pause).await;
+    }
+}
+
 /// Sends each notification until the receiver accepts it, or rejects it for good. One that fails is sent again together with the
-/// next ones, in their order, so that it does not hold them up.
+/// next ones, in their order, so that it does not hold them up. Only a receiver that asks for a pause holds them all up.
 async fn deliver(
     receiver: String,
     mut queue: mpsc::Receiver<(Instant, Notification)>,
@@ -121,7 +112,8 @@ async fn deliver(
             return;
         }
         delay = if waiting.len() > retries { MIN_DELAY } else { (delay * 2).min(MAX_DELAY) };
-        for (index, (created_at, notification)) in std::mem::take(&mut waiting).into_iter().enumerate() {
+        let mut due = std::mem::take(&mut waiting).into_iter().enumerate();
+        while let Some((index, (created_at, notification))) = due.next() {
             let Err(error) = send(&notification).await else { continue };
             let cluster = notification.cluster.as_str();
             if matches!(error, SendError::Rejected(_)) || created_at.elapsed() > MAX_AGE || queue.is_closed() {
@@ -132,83 +124,23 @@ async fn deliver(
                 tracing::warn!(cluster, "Cannot notify {receiver} ({error}). Retrying for a day");
             }
             waiting.push((created_at, notification));
+            if let SendError::Busy { pause, .. } = error {
+                waiting.extend(due.map(|(_, later)| later));
+                sleep(pause).await;
+                break;
+            }
         }
     }
-}
-
-/// Why a notification was not sent. The text never contains the URL.
-#[derive(Debug, thiserror::Error)]
-enum SendError {
-    /// The receiver will never accept this notification.
-    #[error("{0}")]
-    Rejected(String),
-    /// It may accept it later.
-    #[error("{0}")]
-    Temporary(String),
-}
-
-/// Sends a test to a receiver, once.
-pub async fn send_test(receiver: &Receiver, cluster: &str, now: Timestamp) -> Result<(), String> {
-    let test = json!({
-        "id": format!("{cluster}-test-{}", now.as_second()), "time": format!("{now:.0}"), "cluster": cluster, "event": "test",
-        "resolved": null, "message": "This is a test from `dropscale doctor --notify`",
-    });
-    send(receiver, &test).await.map_err(|error| error.to_string())
-}
-
-/// Sends the document of a notification once.
-async fn send(receiver: &Receiver, notification: &Value) -> Result<(), SendError> {
-    let field = |name: &str| notification[name].as_str().unwrap_or_default().to_owned();
-    match receiver {
-        Receiver::Webhook(url) => request(url, Some(notification.to_string())).await,
-        Receiver::Heartbeat(url) => request(url, None).await,
-        Receiver::Slack(url) => {
-            let text = format!("{}: {}", field("cluster"), field("message"));
-            let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-            request(url, Some(json!({ "text": text }).to_string())).await
-        }
-        Receiver::Command(words) => {
-            let (words, variables) = (words.clone(), VARIABLES.map(|(variable, name)| (variable, field(name))).into());
-            let result = Processes.run(HookCall { words, variables, limit: TIMEOUT, has_output: true }).await;
-            result.map(drop).map_err(|error| SendError::Temporary(error.to_string()))
-        }
-    }
-}
-
-/// Posts a JSON document, or only gets the URL.
-async fn request(url: &SecretUrl, body: Option<String>) -> Result<(), SendError> {
-    let mut builder = reqwest::Client::builder().redirect(Policy::none()).timeout(TIMEOUT);
-    if url.expose().scheme() == "http" {
-        // It is on this machine.
-        builder = builder.no_proxy().tls_certs_only([]);
-    }
-    let temporary = |text: &str| SendError::Temporary(text.to_owned());
-    let client = builder.build().map_err(|_| temporary("cannot create an HTTP client"))?;
-    let url = url.expose().clone();
-    let request = match body {
-        Some(body) => client.post(url).header("content-type", "application/json").body(body),
-        None => client.get(url),
-    };
-    match request.send().await {
-        Ok(response) if response.status().is_success() => Ok(()),
-        Ok(response) => Err(http_error(response.status())),
-        Err(error) if error.is_timeout() => Err(temporary("no response in time")),
-        Err(error) if error.is_connect() => Err(temporary("cannot connect")),
-        Err(_) => Err(temporary("the connection broke")),
-    }
-}
-
-fn http_error(status: StatusCode) -> SendError {
-    let text = format!("HTTP {}", status.as_u16());
-    // Timeout, too early, and too many requests.
-    let is_rejected = status.is_client_error() && ![408, 425, 429].contains(&status.as_u16());
-    if is_rejected { SendError::Rejected(text) } else { SendError::Temporary(text) }
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Mutex;
 
+    use jiff::Timestamp;
+    use reqwest::StatusCode;
+
+    use super::super::send::http_error;
     use super::*;
     use crate::config::NotifyEvent;
 
@@ -251,7 +183,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_notification_that_fails_does_not_hold_up_the_next_one() {
-        let result = |_, id: &str| if id == "bad" { Err(http_error(StatusCode::BAD_GATEWAY)) } else { Ok(()) };
+        let result = |_, id: &str| if id == "bad" { Err(http_error(StatusCode::BAD_GATEWAY, None)) } else { Ok(()) };
         let attempts = attempts(&[(0, "bad"), (1000, "good")], 2000, result).await;
         assert!(attempts.contains(&attempt(1000, "good")), "{attempts:?}");
         assert!(attempts.iter().any(|(second, id)| id == "bad" && *second > 1000), "{attempts:?}");
@@ -259,15 +191,23 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn notifications_arrive_in_their_order_after_an_outage() {
-        let result = |now, _: &str| if now < 100 { Err(http_error(StatusCode::BAD_GATEWAY)) } else { Ok(()) };
+        let result = |now, _: &str| if now < 100 { Err(http_error(StatusCode::BAD_GATEWAY, None)) } else { Ok(()) };
         let mut attempts = attempts(&[(0, "first"), (10, "second"), (20, "third")], 1000, result).await;
         attempts.retain(|(second, _)| *second >= 100);
         assert_eq!(attempts.iter().map(|(_, id)| id.as_str()).collect::<Vec<_>>(), ["first", "second", "third"]);
     }
 
     #[tokio::test(start_paused = true)]
+    async fn a_receiver_that_asks_for_a_pause_gets_nothing_until_its_end() {
+        let busy = || http_error(StatusCode::TOO_MANY_REQUESTS, Some(Duration::from_secs(90)));
+        let result = |now, _: &str| if now < 90 { Err(busy()) } else { Ok(()) };
+        let attempts = attempts(&[(0, "first"), (0, "second"), (30, "third")], 1000, result).await;
+        assert_eq!(attempts, [attempt(0, "first"), attempt(90, "first"), attempt(90, "second"), attempt(90, "third")]);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_notification_is_retried_for_a_day_unless_it_is_rejected() {
-        let last = async |status| attempts(&[(0, "only")], 200_000, |_, _| Err(http_error(status))).await.pop();
+        let last = async |status| attempts(&[(0, "only")], 200_000, |_, _| Err(http_error(status, None))).await.pop();
         for status in [StatusCode::INTERNAL_SERVER_ERROR, StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS] {
             let (second, _) = last(status).await.unwrap();
             assert!((86_400..86_400 + MAX_DELAY.as_secs() + 1).contains(&second), "{status}: {second}");

@@ -52,7 +52,7 @@ pub struct Headers {
 }
 
 impl Headers {
-    fn parse(status: StatusCode, headers: &HeaderMap, now: Timestamp) -> Self {
+    pub(crate) fn parse(status: StatusCode, headers: &HeaderMap, now: Timestamp) -> Self {
         let text = |name: &str| headers.get(name)?.to_str().ok().map(str::trim);
         let date = text("date").and_then(parse_date);
         // The API sends seconds; a proxy may send a date.
@@ -125,23 +125,28 @@ impl Http {
 
 /// Requests that the server refuses without processing them are sent again, which is the default of `reqwest`.
 fn client_builder(url: &ApiUrl, timeout: Duration) -> ClientBuilder {
-    // Fails if a provider is installed already, which is then used.
-    let _ = rustls::crypto::ring::default_provider().install_default();
     // A dead connection is noticed after a third of the timeout.
     let ping_interval = timeout / 6;
+    careful_client(url.is_loopback(), url.is_encrypted())
+        .pool_idle_timeout(IDLE_TIMEOUT)
+        .http2_keep_alive_interval(ping_interval)
+        .http2_keep_alive_timeout(ping_interval)
+}
+
+/// Prepares a client for requests with a secret: to the API, and to the receivers of notifications.
+pub fn careful_client(is_loopback: bool, is_encrypted: bool) -> ClientBuilder {
+    // Fails if a provider is installed already, which is then used.
+    let _ = rustls::crypto::ring::default_provider().install_default();
     let mut builder = reqwest::Client::builder()
         .user_agent(concat!("dropscale/", env!("CARGO_PKG_VERSION")))
         .redirect(reqwest::redirect::Policy::none())
         .referer(false)
-        .connect_timeout(CONNECT_TIMEOUT)
-        .pool_idle_timeout(IDLE_TIMEOUT)
-        .http2_keep_alive_interval(ping_interval)
-        .http2_keep_alive_timeout(ping_interval);
-    if url.is_loopback() {
+        .connect_timeout(CONNECT_TIMEOUT);
+    if is_loopback {
         builder = builder.no_proxy();
     }
     // Loading the system's certificates is half of the work of a short command.
-    if url.is_encrypted() { builder } else { builder.tls_certs_only([]) }
+    if is_encrypted { builder } else { builder.tls_certs_only([]) }
 }
 
 async fn exchange(
@@ -236,7 +241,7 @@ fn no_response(request: &ApiRequest, e: &reqwest::Error, waited: Duration) -> Fa
 }
 
 /// Returns the innermost cause, which is the most precise: "Connection refused (os error 111)".
-fn cause(e: &reqwest::Error) -> String {
+pub fn cause(e: &reqwest::Error) -> String {
     let mut cause: &dyn std::error::Error = e;
     while let Some(inner) = cause.source() {
         cause = inner;

@@ -22,7 +22,7 @@ pub(crate) use api_url::is_loopback;
 pub use api_url::{ApiUrl, ApiUrlError};
 pub use client::Client;
 pub(crate) use connection::AcceptedWrite;
-pub(crate) use http::Headers;
+pub(crate) use http::{Headers, careful_client, cause};
 pub use options::{ClientOptions, TokenSource};
 pub(crate) use pages::take_items;
 pub use retry::RetryPolicy;

@@ -1,6 +1,8 @@
 //! `auto --watch` as a service: logs, several clusters, systemd and notifications.
 
+mod files;
 mod http;
+mod receivers;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
@@ -54,7 +56,10 @@ impl Service {
         let systemd = UnixDatagram::bind(path("notify")).unwrap();
         systemd.set_read_timeout(Some(PATIENCE)).unwrap();
         let mut command = launcher::dropscale(home.path());
-        command.env("NOTIFY_SOCKET", path("notify")).args(["auto", "--watch", "--every", "1s"]);
+        command
+            .env("STATE_DIRECTORY", home.path())
+            .env("NOTIFY_SOCKET", path("notify"))
+            .args(["auto", "--watch", "--every", "1s"]);
         command.arg("--config").arg(path("config.toml")).arg("--token-file").arg(path("token")).args(arguments);
         if arguments.contains(&"--listen") {
             command.arg("--secret-file").arg(path("secret"));
