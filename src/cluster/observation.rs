@@ -214,9 +214,12 @@ impl Observation {
     }
 
     /// The running clones outside the load balancer that no person has taken out or protected, and that no operation works on.
+    /// Those of a rejected version do not count, since they must stay outside.
     pub(crate) fn stray_clones(&self, spec: &ClusterSpec) -> impl Iterator<Item = &Member> {
         let clones = self.members.iter().filter(|m| m.role == Role::Clone && self.load_balancer.is_some());
-        clones.filter(move |m| m.stage() == Stage::Out(Absence::Stray) && !m.droplet.is_protected(spec))
+        clones.filter(move |m| {
+            m.stage() == Stage::Out(Absence::Stray) && !m.droplet.is_protected(spec) && !self.runs_rejected(m)
+        })
     }
 
     /// The clones that DigitalOcean is still creating.

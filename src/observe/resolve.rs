@@ -174,7 +174,8 @@ impl NameCache {
         let found = match &observation.release {
             Some(release) => {
                 observation.other_snapshot = observation.image(release.other.image).cloned();
-                find_released(images, release, previous.map(|version| version.image), &spec.snapshot)
+                let is_rejected = |id| observation.rejection(id).is_some();
+                find_released(images, release, previous.map(|version| version.image), &spec.snapshot, &is_rejected)
             }
             None => find_snapshot(images, &spec.snapshot),
         };
@@ -247,14 +248,23 @@ pub fn merge(snapshots: &[Image], images: Vec<Image>) -> Arc<[Image]> {
     snapshots.iter().cloned().chain(images.into_iter().filter(|image| !known.contains(&image.id))).collect()
 }
 
-/// Returns the snapshot in use. If it was deleted, the previous one is used.
-fn find_released(images: &[Image], release: &Release, previous: Option<u64>, configured: &str) -> Found<Image> {
+/// Returns the snapshot in use. If it was deleted, the previous one is used, unless that is rejected.
+fn find_released(
+    images: &[Image],
+    release: &Release,
+    previous: Option<u64>,
+    configured: &str,
+    is_rejected: &dyn Fn(u64) -> bool,
+) -> Found<Image> {
     let find = |id| images.iter().find(|image| image.id == id).cloned();
     let id = release.in_use.image;
-    match (find(id), previous.and_then(find)) {
+    match (find(id), previous.filter(|id| !is_rejected(*id)).and_then(find)) {
         (Some(image), _) => {
             let is_newer = |other: &&Image| {
-                other.name == configured && other.created_at > image.created_at && other.id != release.other.image
+                other.name == configured
+                    && other.created_at > image.created_at
+                    && other.id != release.other.image
+                    && !is_rejected(other.id)
             };
             let newest = images.iter().filter(is_newer).max_by_key(|image| (image.created_at, image.id));
             let problem = newest.map(|newest| Problem::NotReleased { name: newest.name.clone(), newest: newest.id });

@@ -5,7 +5,7 @@ use std::fmt;
 use shell_words::quote;
 
 use super::Rollout;
-use crate::cluster::{Member, Observation, Problem};
+use crate::cluster::{ClusterSpec, Member, Observation, Problem};
 use crate::policy::{NotReleased, Refusal};
 
 /// Why a release cannot go on.
@@ -52,6 +52,13 @@ pub(crate) fn deploy_command(image: u64, observation: &Observation) -> String {
     let name = observation.image_name(image);
     let is_clear = observation.snapshots.iter().filter(|other| other.name == name).map(|other| other.id).eq([image]);
     format!("dropscale deploy {}", if is_clear { quote(&name).into_owned() } else { image.to_string() })
+}
+
+/// Returns the command to which `--retire-base` has to be added, unless the base droplet cannot leave.
+pub(crate) fn command_to_retire_base(observation: &Observation, spec: &ClusterSpec) -> Option<String> {
+    let release =
+        observation.release.as_ref().filter(|_| spec.has_load_balancer() && !observation.leaves_by_tag(spec))?;
+    Some(deploy_command(release.target().image, observation))
 }
 
 impl Rollout<'_> {

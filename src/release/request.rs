@@ -117,6 +117,11 @@ impl Deployment {
         Some(Self::new(release, observation))
     }
 
+    /// Returns true if there is a way back, and it does not lead to a version that was given up.
+    pub(crate) fn is_undo_advisable(observation: &Observation) -> bool {
+        Self::undo(observation).is_some_and(|undo| observation.rejection(undo.version().image).is_none())
+    }
+
     /// Continues the running release, unless its snapshot is gone. It asks for the new version, also if that is being taken back.
     #[must_use]
     pub fn resume(observation: &Observation) -> Option<Self> {
@@ -164,6 +169,12 @@ impl Deployment {
         let is_undecided =
             self.retires_base.is_none() && !policy.release.retires_base && observation.releasing.is_none();
         (is_undecided && Rollout::running(&after, spec, policy)?.must_retire_base()).then_some(retiring)
+    }
+
+    /// Returns true if the base droplet would serve a version that is rejected by then, unless it is retired.
+    pub(crate) fn leaves_rejected_base(&self, observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> bool {
+        matches!(self.check(observation, spec, policy), Ok(ReleaseStart::Write(after))
+            if after.outdated_base().is_some_and(|base| after.runs_rejected(base)))
     }
 
     /// The requested version.

@@ -53,7 +53,9 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     }
     context.check_unlocked()?;
     let text = format!("Put {} (id {id}) behind {}.", droplet.name, balancer.name);
-    Ok(context.plan_one(Change::Attach(id), member, text, requests(droplet, balancer, spec)))
+    let mut plan = context.plan_one(Change::Attach(id), member, text, requests(droplet, balancer, spec));
+    plan.warnings.extend(observation.warn_of_version(member));
+    Ok(plan)
 }
 
 /// Plans to put all clones back that something else than a person has taken out.

@@ -2,8 +2,8 @@
 
 use crate::cloud::ApiRequest;
 use crate::cluster::{
-    Member, Release, ReleaseKind, ReleaseRecord, Role, Verdict, deploying_tag, format_duration, plural, renewing_tag,
-    short_list,
+    Member, Observation, Release, ReleaseKind, ReleaseRecord, Role, Verdict, deploying_tag, format_duration, plural,
+    renewing_tag, short_list,
 };
 use crate::policy::{NotReleased, Refusal, ScalingAction};
 use crate::release::{
@@ -51,7 +51,9 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
     let (goal, effort) = (describe_goal(&rollout) + &describe_base(&rollout, base), describe_effort(&rollout));
     let text =
         format!("{goal}{}\n\n{}", effort.map(|effort| format!("\n{effort}")).unwrap_or_default(), remarks(&rollout));
-    let plan = Plan { warnings: warnings(deployment, &rollout), ..context.plan_one(change, base, text, requests) };
+    let warnings =
+        warn_of_rejection(deployment, observation).into_iter().chain(warnings(deployment, &rollout)).collect();
+    let plan = Plan { warnings, ..context.plan_one(change, base, text, requests) };
     if !deployment.lacks_snapshot() {
         return Ok(plan);
     }
@@ -63,6 +65,8 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
 
 /// How long DigitalOcean takes for a snapshot.
 pub const SNAPSHOT_TIME: &str = "1 to 3 minutes per GB of used disk space";
+
+const KEEP_BASE: &str = "Do not delete it: its tags hold the state of the cluster.";
 
 const CONTINUE: &str = "Continue the running release.";
 
@@ -104,8 +108,9 @@ fn describe_goal(rollout: &Rollout<'_>) -> String {
 
 fn describe_base(rollout: &Rollout<'_>, base: &Member) -> String {
     let (name, price) = (&base.droplet.name, format_price(rollout.price()));
-    let retired =
-        format!("takes the place of {name}, which leaves the load balancer, keeps running and is still billed.");
+    let retired = format!(
+        "takes the place of {name}, which leaves the load balancer, keeps running and is still billed. {KEEP_BASE}"
+    );
     if rollout.must_retire_base() {
         format!(" One more clone ({price}) {retired}")
     } else if rollout.record.returns_base {
@@ -153,6 +158,15 @@ fn describe_effort(rollout: &Rollout<'_>) -> Option<String> {
     ))
 }
 
+/// Says that the version was given up before. A new snapshot of a base droplet that nobody has corrected is that version again.
+fn warn_of_rejection(deployment: &Deployment, observation: &Observation) -> Option<String> {
+    if deployment.is_fresh {
+        let warning = observation.warn_of_version(observation.base_member()?)?;
+        return Some(format!("unless you have corrected it, {warning}"));
+    }
+    Some(format!("{} was {}", deployment.snapshot, observation.rejection(deployment.version().image)?))
+}
+
 fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
     let Rollout { observation, spec, release, .. } = *rollout;
     let mut warnings = Vec::new();
@@ -179,7 +193,8 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
         let name = &base.droplet.name;
         let advice =
             if spec.has_load_balancer() { "With --retire-base, a clone takes its place" } else { "Update it by hand" };
-        warnings.push(format!("the base droplet {name} goes on serving another version. {advice}"));
+        let version = if observation.runs_rejected(base) { "a version that was taken back" } else { "another version" };
+        warnings.push(format!("the base droplet {name} goes on serving {version}. {advice}"));
     }
     warnings.extend(
         observation

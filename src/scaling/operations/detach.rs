@@ -38,11 +38,11 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     context.check_unlocked()?;
     let name = &member.droplet.name;
     let protection = if member.role == Role::Clone { " dropscale does not remove it meanwhile." } else { "" };
-    let text = format!(
-        "Take {name} (id {id}) out of {}. It keeps running and is still billed.{protection} To put it back, run \
-         `dropscale attach {name}`.",
-        balancer.name
-    );
+    let mut text =
+        format!("Take {name} (id {id}) out of {}. It keeps running and is still billed.{protection}", balancer.name);
+    if !observation.runs_rejected(member) {
+        text = format!("{text} To put it back, run `dropscale attach {name}`.");
+    }
     let protect = needs_protection(member, context.spec).then_some([DETACHED_TAG, PROTECT_TAG]);
     let protect = protect.into_iter().flatten().flat_map(|tag| ApiRequest::add_tag(tag, id));
     Ok(context.plan_one(Change::Detach(id), member, text, protect.chain([request(balancer, id)]).collect()))

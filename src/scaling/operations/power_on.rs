@@ -36,7 +36,9 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     }
     context.check_unlocked()?;
     let text = format!("Power {} (id {id}) on. It was billed while it was off, too.", member.droplet.name);
-    Ok(context.plan_one(Change::PowerOn(id), member, text, vec![ApiRequest::power_on(id)]))
+    let mut plan = context.plan_one(Change::PowerOn(id), member, text, vec![ApiRequest::power_on(id)]);
+    plan.warnings.extend(context.observation.warn_of_version(member));
+    Ok(plan)
 }
 
 impl Run {

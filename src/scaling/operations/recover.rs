@@ -199,11 +199,11 @@ async fn find_readiness(work: &DropletWork<'_>, clone: Option<&Member>) -> Resul
     }
 }
 
-/// Returns true if a release created a clone, and wants another version by now.
+/// Returns true if the version of a clone is rejected, or a release created it and wants another version by now.
 fn is_taken_back(work: &DropletWork<'_>, clone: &Member, observation: &Observation) -> bool {
     let is_other = |release: &Release| release.target().is_of(&clone.droplet, &work.run.spec) == Some(false);
-    clone.droplet.tags.iter().any(|tag| parse_replaces(tag).is_some())
-        && observation.release.as_ref().is_some_and(is_other)
+    let is_of_release = clone.droplet.tags.iter().any(|tag| parse_replaces(tag).is_some());
+    observation.runs_rejected(clone) || (is_of_release && observation.release.as_ref().is_some_and(is_other))
 }
 
 /// Returns true if there was time for a complete operation, and for another one that tried to finish it. The time starts when
