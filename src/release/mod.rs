@@ -1,7 +1,7 @@
 //! Releases a version to all clones. Pure functions without I/O or clock: `scaling` carries the steps out, and `worker` drives them.
 //!
 //! `request` checks what a person asks for, before anything is written. `step` is the state machine, `rollout` knows which droplets it
-//! has to replace, and `verdict` judges the new ones against a `baseline`. `going_back` hurries after a failure.
+//! has to replace, and `verdict` judges the new ones against a `baseline`, or holds a `suspicion`. `going_back` hurries after a failure.
 //! `blockage` finds the way out where it cannot go on, and `progress` has the words.
 
 mod baseline;
@@ -14,11 +14,12 @@ mod renewal;
 mod request;
 mod rollout;
 mod step;
+mod suspicion;
 mod verdict;
 
 pub(crate) use batches::{release_batches, release_step_duration};
 pub use blockage::Blockage;
-pub(crate) use blockage::deploy_command;
+pub(crate) use blockage::{command_to_retire_base, deploy_command};
 pub use progress::ReleaseProgress;
 pub(crate) use progress::{PastRelease, describe_end, droplet_names, unused_snapshots};
 pub use request::Deployment;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::Rollout;
 use super::baseline::Baseline;
+use super::suspicion::Suspicion;
 use crate::cluster::{
     Health, Member, Metric, Observation, Problem, ReleaseFailure, Responses, Role, Unchecked, Verdict, elapsed, last,
 };
@@ -120,17 +121,15 @@ impl Rollout<'_> {
         let Some(trial) = self.observation.trial.as_ref().filter(|_| self.is_judged()) else { return Evidence::Fine };
         let (baseline, step) = (Baseline::new(trial, self), self.spec.timing.metrics_step);
         let recent = last(&trial.since, CHECKS);
-        let Some(failure) = baseline.compare(recent) else { return Evidence::Fine };
+        let limits = &self.policy.release;
+        let suspicion = Suspicion::find(&trial.since, &baseline, limits.min_requests.unwrap_or(1.0));
+        let Some(Suspicion { since, failure, .. }) = suspicion else { return Evidence::Fine };
         if recent.len() == CHECKS && recent.iter().all(|sample| baseline.is_clearly_worse(sample)) {
             return Evidence::Against(failure);
         }
-        let Some(minutes) = self.policy.release.doubt_minutes else { return Evidence::Fine };
-        let doubted = (1..=trial.since.len())
-            .rev()
-            .take_while(|end| baseline.compare(last(&trial.since[..*end], CHECKS)).is_some());
-        let time = doubted.last().map(|end| elapsed(trial.since[end - 1].at, self.observation.at));
+        let Some(minutes) = limits.doubt_minutes else { return Evidence::Fine };
         let patience = Duration::from_secs_f64(minutes * 60.0).min(step * (JUDGED_STEPS - 10));
-        if time >= Some(patience) && self.require_metrics().is_ok() {
+        if elapsed(since, self.observation.at) >= patience && self.require_metrics().is_ok() {
             Evidence::Against(failure)
         } else {
             Evidence::Doubt(failure)
