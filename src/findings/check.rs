@@ -12,7 +12,7 @@ use crate::cluster::{
     Observation, OperationTag, ReleaseKind, Responses, Role, Stage, StuckDrain, elapsed,
 };
 use crate::policy::{Limits, Policy};
-use crate::release::deploy_command;
+use crate::release::{Deployment, deploy_command};
 use crate::sort::Sort;
 
 /// Fewer server errors are no problem, whatever their share.
@@ -115,7 +115,8 @@ fn check_errors(observation: &Observation, spec: &ClusterSpec, policy: &Policy) 
         Responses::sum(recent).filter(|sum| is_lasting && sum.server_errors >= FEW_ERRORS)?.error_share() * 100.0;
     let release = observation.release_record().filter(|record| {
         let is_recent = record.ended_at().is_some_and(|end| elapsed(end, observation.at) <= RECENT_RELEASE);
-        record.kind == ReleaseKind::Release && !record.has_failed() && (is_recent || observation.releasing.is_some())
+        let is_suspect = record.kind == ReleaseKind::Release && !record.has_failed();
+        is_suspect && (is_recent || observation.releasing.is_some()) && Deployment::is_undo_advisable(observation)
     });
     Some(FindingKind::ServerErrors {
         percent,
@@ -251,6 +252,7 @@ fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Op
     let is_guest = member.role == Role::Guest;
     let dropscale = |command: &str| format!("dropscale {command} {}", quote(&droplet.name));
     Some(match kind {
+        _ if kind.is_out_of_service() && observation.runs_rejected(member) => return None,
         FindingKind::Off if is_guest => power_on_command(id),
         FindingKind::Off => dropscale("power-on"),
         FindingKind::Detached if is_guest => attach_command(observation.load_balancer.as_ref()?, id),
@@ -275,7 +277,7 @@ fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Op
 fn has_other_version(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
     let is_other =
         member.role == Role::Base && observation.releasing.is_none() && observation.outdated_base().is_some();
-    is_other && release::check_served(observation, spec).is_none()
+    is_other && release::check_base(observation, spec).or_else(|| release::check_served(observation, spec)).is_none()
 }
 
 /// Returns why a droplet gets no traffic.

@@ -186,6 +186,11 @@ impl FindingKind {
         matches!(self, Self::NotDrained(_) | Self::PartlyRemoved)
     }
 
+    /// Returns true if its solution is to put the droplet back into service. For a rejected version, it has no command.
+    pub(crate) fn is_out_of_service(&self) -> bool {
+        matches!(self, Self::Off | Self::Detached | Self::TakenOut | Self::Untagged { .. })
+    }
+
     /// The metric whose value is the problem.
     pub(crate) fn metric(&self) -> Option<Metric> {
         match self {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{FindingKind, Level};
 use crate::cluster::{Backoff, ClusterSpec, FailureClass, Observation, Role, elapsed, format_time_left};
 use crate::policy::{Limits, Policy};
-use crate::release::{Blockage, Deployment, NextStep, Rollout, deploy_command, next_step};
+use crate::release::{Blockage, Deployment, NextStep, Rollout, command_to_retire_base, deploy_command, next_step};
 
 /// After this many unhealthy clones in a row, their version is the suspect.
 const SUSPICIOUS_FAILURES: u32 = 3;
@@ -26,17 +26,21 @@ pub enum ReleaseFinding {
 
 /// Finds these problems, and a running release.
 pub(super) fn check(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<FindingKind> {
+    let rollout = Rollout::running(observation, spec, policy);
+    // A release that retires the base droplet is about to solve that.
+    let base = check_base(observation, spec).filter(|_| !rollout.as_ref().is_some_and(Rollout::must_retire_base));
     let step = match next_step(observation, spec, policy, None) {
         NextStep::Blocked(blockage) if observation.releasing.is_some() => Some(ReleaseFinding::Blocked(blockage)),
-        NextStep::Ended => check_served(observation, spec),
+        NextStep::Ended if base.is_none() => check_served(observation, spec),
         _ => None,
     };
-    let running = Rollout::running(observation, spec, policy).map(|rollout| {
+    let running = rollout.map(|rollout| {
         let clones = || observation.members.iter().filter(|member| member.role == Role::Clone);
         let new = clones().filter(|clone| rollout.has_target(clone)).count();
         FindingKind::Releasing { snapshot: observation.version_name(rollout.target()), new, all: clones().count() }
     });
     step.into_iter()
+        .chain(base)
         .chain(check_new_clones(observation, spec))
         .chain(check_lost(observation))
         .map(FindingKind::Release)
@@ -44,22 +48,23 @@ pub(super) fn check(observation: &Observation, spec: &ClusterSpec, policy: &Poli
         .collect()
 }
 
-/// Checks what users get from a base droplet with another version.
+/// Finds a base droplet that serves a version which was rejected or rolled back.
+pub(super) fn check_base(observation: &Observation, spec: &ClusterSpec) -> Option<ReleaseFinding> {
+    let base = observation.outdated_base().filter(|base| observation.runs_rejected(base))?;
+    Some(ReleaseFinding::BaseServesRejected {
+        base: base.droplet.name.clone(),
+        version: observation.image_name(observation.base_image()?),
+        command: command_to_retire_base(observation, spec),
+    })
+}
+
+/// Finds a version in use that no droplet serves.
 pub(super) fn check_served(observation: &Observation, spec: &ClusterSpec) -> Option<ReleaseFinding> {
-    let (base, record) = (observation.outdated_base()?.droplet.name.clone(), observation.release_record()?);
-    let in_use = observation.release.as_ref()?.in_use.image;
-    let command = deploy_command(in_use, observation);
-    if record.has_failed() && observation.base_image() == Some(record.version.image) {
-        return Some(ReleaseFinding::BaseServesRejected {
-            base,
-            version: observation.image_name(record.version.image),
-            command: spec.has_load_balancer().then_some(command),
-        });
-    }
-    observation
-        .kept_clone(spec)
-        .is_none()
-        .then(|| ReleaseFinding::NotServed { version: observation.image_name(in_use), command })
+    let in_use = observation.outdated_base().and(observation.release.as_ref())?.in_use.image;
+    observation.kept_clone(spec).is_none().then(|| ReleaseFinding::NotServed {
+        version: observation.image_name(in_use),
+        command: deploy_command(in_use, observation),
+    })
 }
 
 /// Finds an accepted version whose clones do not work. Scaling keeps trying, because the cause may be elsewhere, such as a database.
@@ -76,8 +81,8 @@ fn check_new_clones(observation: &Observation, spec: &ClusterSpec) -> Option<Rel
         return None;
     }
     let previous = observation.previous_version().filter(|previous| previous.image != release.in_use.image);
-    let can_undo =
-        previous.and_then(|previous| observation.image(previous.image)).and(Deployment::undo(observation)).is_some();
+    let can_undo = previous.and_then(|previous| observation.image(previous.image)).is_some()
+        && Deployment::is_undo_advisable(observation);
     let command = if can_undo { "dropscale deploy --undo" } else { "dropscale deploy" };
     Some(ReleaseFinding::ClonesFail { version: observation.version_name(&release.in_use), command })
 }
@@ -117,7 +122,7 @@ impl ReleaseFinding {
         match self {
             Self::Blocked(blockage) => format!("the release is blocked ({})", blockage.refusal),
             Self::BaseServesRejected { base, version, .. } => {
-                format!("{base} still serves {version}, which was rejected")
+                format!("{base} still serves {version}, which was taken back")
             }
             Self::NotServed { version, .. } => format!("no droplet serves {version}, the version in use"),
             Self::ClonesFail { version, .. } => format!("new clones of {version} keep failing the health check"),
@@ -135,7 +140,7 @@ impl ReleaseFinding {
     pub(super) fn consequence(&self) -> &'static str {
         match self {
             Self::Blocked(_) => "Droplets may run different versions until it ends.",
-            Self::BaseServesRejected { command: None, .. } => "Its share of the jobs may fail.",
+            Self::BaseServesRejected { command: None, .. } => "Its share of the work may fail.",
             Self::BaseServesRejected { .. } => "Its share of the requests may fail.",
             Self::NotServed { .. } => "Users get the version of the base droplet.",
             Self::ClonesFail { .. } => "The cluster cannot grow. Each of them is removed again.",
@@ -149,7 +154,7 @@ impl ReleaseFinding {
             Self::Blocked(blockage) => blockage.way_out(),
             Self::BaseServesRejected { command: None, .. } => "correct it and run `dropscale deploy`".to_owned(),
             Self::BaseServesRejected { command: Some(command), .. } => {
-                format!("correct it and run `dropscale deploy`, or replace it with `{command} --retire-base`")
+                format!("let a clone take its place with `{command} --retire-base`")
             }
             Self::NotServed { command, .. } => format!("add a clone with `{command}`"),
             Self::ClonesFail { command, .. } => format!("if the snapshot is the cause, replace it with `{command}`"),

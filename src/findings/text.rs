@@ -27,6 +27,7 @@ pub fn group_findings<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Ve
                 && discriminant(&first.kind) == discriminant(&finding.kind)
                 && (first.kind == finding.kind || !matches!(first.kind, FindingKind::NotDrained(_)))
                 && first.is_removable == finding.is_removable
+                && first.command.is_some() == finding.command.is_some()
         };
         match groups.iter_mut().find(is_same) {
             Some(group) => group.0.push(finding),
@@ -217,6 +218,9 @@ impl FindingGroup<'_> {
             FindingKind::Off | FindingKind::NeverActive | FindingKind::Detached | FindingKind::Unhealthy => {
                 self.number("It gets no requests.", "They get no requests.")
             }
+            FindingKind::TakenOut if self.0[0].command.is_none() => {
+                "A base droplet must not be deleted. Once it is corrected, `dropscale deploy` lets it return."
+            }
             FindingKind::TakenOut => {
                 self.number("Autoscaling does not remove it.", "Autoscaling does not remove them.")
             }
@@ -244,6 +248,10 @@ impl FindingGroup<'_> {
     fn short_solution(&self) -> String {
         let them = self.number("it", "them");
         match &self.0[0].kind {
+            kind if kind.is_out_of_service() && self.0[0].command.is_none() => {
+                let runs = self.number("it runs", "they run");
+                self.or_remove(&format!("leave {them} out of service while {runs} a version that was taken back"))
+            }
             FindingKind::Problem(problem) => problem.solution(),
             FindingKind::Release(found) => found.solution(),
             FindingKind::DetachedTogether => "put them back with `dropscale attach --all`".to_owned(),
@@ -342,7 +350,10 @@ mod tests {
     use crate::cluster::{Droplet, Problem};
 
     fn findings(kind: &FindingKind, droplets: std::ops::RangeInclusive<u64>) -> Vec<Finding> {
-        let finding = |id| Finding::for_droplet(kind.clone(), &Droplet::example(id, &format!("web{id:03}")), true);
+        let finding = |id| Finding {
+            command: kind.is_out_of_service().then(|| "on".to_owned()),
+            ..Finding::for_droplet(kind.clone(), &Droplet::example(id, &format!("web{id:03}")), true)
+        };
         droplets.map(finding).collect()
     }
 
@@ -354,8 +365,8 @@ mod tests {
         assert_eq!(
             texts,
             [
-                "1000 droplets (web001, web002 … web1000) are off and still billed ($12000/mo): power them on, or remove \
-                 them",
+                "1000 droplets (web001, web002 … web1000) are off and still billed ($12000/mo): power them on, starting \
+                 with `on`, or remove them",
                 "web1001 sends no metrics: install the metrics agent on it",
             ]
         );
@@ -376,8 +387,8 @@ mod tests {
         assert_eq!(
             texts,
             [
-                "web001 is off and still billed ($12/mo): power it on",
-                "2 droplets (web002, web003) are off and still billed ($24/mo): power them on, or remove them",
+                "web001 is off and still billed ($12/mo): power it on with `on`",
+                "2 droplets (web002, web003) are off and still billed ($24/mo): power them on, starting with `on`, or remove them",
             ]
         );
     }

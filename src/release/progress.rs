@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::verdict::{CHECKS, passed_checks, remark_on_times};
-use super::{Deployment, NextStep, StepAction, Waiting, next_step};
+use super::{Deployment, NextStep, StepAction, Waiting, command_to_retire_base, next_step};
 use crate::cluster::{
-    ClusterSpec, DropletId, Image, Observation, ReleaseKind, ReleaseRecord, ReleaseState, Role, Verdict,
+    ClusterSpec, DropletId, Image, Observation, ReleaseKind, ReleaseRecord, ReleaseState, Role, Verdict, Version,
     format_time_left, plural, short_list,
 };
 use crate::policy::Policy;
@@ -93,13 +93,18 @@ pub(crate) struct PastRelease {
     pub record: ReleaseRecord,
     pub snapshot: String,
     pub result: &'static str,
+    /// If that fails, nothing is known against the snapshot.
+    pub is_renewal: bool,
+    /// What has become of a version that did not fail its trial.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rejection: Option<String>,
 }
 
 impl PastRelease {
     /// Returns the last releases, oldest first.
     pub fn all(observation: &Observation) -> Vec<Self> {
         let running = observation.release.as_ref().filter(|_| observation.releasing.is_some());
-        let entry = |record: &ReleaseRecord| {
+        let entry = |(record, before): (&ReleaseRecord, Option<Version>)| {
             let result = match &record.verdict {
                 Some(verdict) => verdict.word(),
                 None if running.is_some_and(|release| record.belongs_to(release)) => "running",
@@ -107,13 +112,26 @@ impl PastRelease {
                 None if record.minutes.is_none() => "not finished",
                 None => "done",
             };
-            Self { record: record.clone(), snapshot: observation.image_name(record.version.image), result }
+            let (image, is_release) = (record.version.image, record.kind == ReleaseKind::Release);
+            let rejection = observation.rejection(image).filter(|_| !record.has_failed()).map(|it| it.to_string());
+            let is_renewal = is_release && before.as_ref() == Some(&record.version);
+            Self { record: record.clone(), snapshot: observation.image_name(image), result, is_renewal, rejection }
         };
-        observation.release_records.iter().map(entry).collect()
+        observation.records_with_version_before().map(entry).collect()
+    }
+
+    /// The result in a word or two.
+    pub fn outcome(&self) -> &'static str {
+        match self.result {
+            _ if self.is_renewal && self.record.has_failed() => "renewal stopped",
+            _ if self.rejection.is_some() => "taken back",
+            result => result,
+        }
     }
 
     pub fn reason(&self) -> String {
-        self.record.verdict.as_ref().map_or_else(|| "requested by hand".to_owned(), Verdict::reason)
+        let verdict = || self.record.verdict.as_ref().map(Verdict::reason);
+        self.rejection.clone().or_else(verdict).unwrap_or_else(|| "requested by hand".to_owned())
     }
 }
 
@@ -141,6 +159,9 @@ impl NextStep {
                     plural(replaced.len(), "droplet"),
                     names(replaced)
                 )
+            }
+            Self::Do(StepAction::Judge(Verdict::Fails(why))) if observation.renewal().is_some() => {
+                format!("Stopping the renewal: {why}")
             }
             Self::Do(StepAction::Judge(verdict @ Verdict::Fails(_))) => {
                 format!("Rejecting {target}: {}", verdict.reason())
@@ -214,7 +235,11 @@ pub(crate) fn describe_end(observation: &Observation, spec: &ClusterSpec) -> Str
     };
     let Some(base) = observation.outdated_base() else { return result };
     let other = observation.base_image().map_or_else(|| "its own version".to_owned(), |id| observation.image_name(id));
-    format!("{result}. The base droplet {} still serves {other}", base.droplet.name)
+    let result = format!("{result}. The base droplet {} still serves {other}", base.droplet.name);
+    match command_to_retire_base(observation, spec).filter(|_| observation.runs_rejected(base)) {
+        Some(command) => format!("{result}. To let a clone take its place, run `{command} --retire-base`"),
+        None => result,
+    }
 }
 
 impl Deployment {

@@ -204,8 +204,15 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
                     format!("{in_use} {result} and replaces the other clones{why}{}", remark_on_times(observation)),
                 );
             }
+            ReleaseState::Rejected if observation.renewal().is_some() => {
+                add(
+                    NotifyEvent::ReleaseRejected,
+                    number,
+                    format!("the renewal has stopped, and {in_use} stays in use{why}"),
+                );
+            }
             ReleaseState::Rejected => {
-                let other = observation.image_name(release.other.image);
+                let other = observation.version_name(&release.other);
                 add(
                     NotifyEvent::ReleaseRejected,
                     number,

@@ -6,6 +6,7 @@ pub mod driver;
 mod faults;
 mod going_back;
 pub mod large;
+mod rejection;
 mod renewal;
 mod requests;
 mod rolling;

@@ -66,7 +66,7 @@ async fn the_old_clones_stay_if_a_new_one_does_not_work() {
     bench.start(RENEW).await;
     bench.run(Change::Replace).await;
     bench.by_hand("web003", |world, id| world.set_unhealthy(id, true));
-    bench.deploy(RENEW).await.fails().says("the renewal of web-snapshot is rejected");
+    bench.deploy(RENEW).await.fails().says("the renewal has stopped, and web-snapshot stays in use");
     assert_eq!((ids(&bench), is_running(&bench)), (before, false));
 }
 

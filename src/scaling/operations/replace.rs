@@ -223,8 +223,12 @@ impl Run {
         release_tags::write_release(&self.start(), &release, &record, rollout.observation).await?;
         self.set_release_result(None);
         if record.has_failed() {
-            let version = if rollout.is_renewal() { format!("the renewal of {version}") } else { version };
-            return Err(Stop::failed(FailureClass::Health, NotReleased::Rejected { version, why }.to_string()));
+            let text = if rollout.is_renewal() {
+                format!("the renewal has stopped, and {version} stays in use: {why}")
+            } else {
+                NotReleased::Rejected { version, why }.to_string()
+            };
+            return Err(Stop::failed(FailureClass::Health, text));
         }
         Ok(Done::sentence(accepted))
     }

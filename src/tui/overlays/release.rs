@@ -44,8 +44,14 @@ fn choose_options(deployment: Deployment, cluster: &ClusterState) -> Vec<Effect>
     let list = if !is_possible(&deployment) && is_possible(&extra) {
         List::new("The maximum is reached", vec![entry("Allow one more droplet during the release", extra)])
     } else if let Some(retiring) = deployment.with_retirement(observation, spec, policy) {
-        let entries = vec![entry("Let it go on serving", deployment), entry("Let a clone take its place", retiring)];
-        List::new("The base droplet runs another version", entries)
+        let is_urgent = deployment.leaves_rejected_base(observation, spec, policy);
+        let [serve, retire] =
+            [entry("Let it go on serving", deployment), entry("Let a clone take its place", retiring)];
+        if is_urgent {
+            List::new("The base droplet runs the bad version", vec![retire, serve])
+        } else {
+            List::new("The base droplet runs another version", vec![serve, retire])
+        }
     } else {
         return confirm(deployment);
     };
@@ -57,6 +63,9 @@ pub fn describe_snapshots(observation: &Observation) -> Vec<(&Image, String)> {
     let mut images: Vec<&Image> = observation.snapshots.iter().collect();
     images.stable_sort_by_key(|image| Reverse((image.created_at, image.id)));
     let describe = |image: &Image| {
+        if let Some(rejection) = observation.rejection(image.id) {
+            return rejection.to_string();
+        }
         let details = [
             (observation.snapshot.as_ref() == Some(image)).then(|| "in use".to_owned()),
             (!observation.is_of_base(image)).then(|| "built elsewhere".to_owned()),
@@ -76,8 +85,11 @@ pub struct SnapshotList {
 impl SnapshotList {
     pub fn new(context: &Context) -> Self {
         let (mut entries, cluster) = (Vec::new(), Arc::new(context.cluster.clone()));
+        let mut first = 0;
         if let Some(observation) = &context.cluster.observation {
-            entries.extend(describe_snapshots(observation).into_iter().map(|(image, details)| {
+            let snapshots = describe_snapshots(observation);
+            first = snapshots.iter().take_while(|(image, _)| observation.rejection(image.id).is_some()).count();
+            entries.extend(snapshots.into_iter().map(|(image, details)| {
                 let (deployment, cluster) =
                     (Deployment::of(image, None, observation, &cluster.spec), Arc::clone(&cluster));
                 ListEntry::new(&image.name, details, move || release(&deployment, &cluster))
@@ -89,7 +101,10 @@ impl SnapshotList {
                 release(&deployment, &cluster)
             }));
         }
-        Self { snapshots: snapshots(context), list: List::new("Release a snapshot", entries).with_filter() }
+        Self {
+            snapshots: snapshots(context),
+            list: List::new("Release a snapshot", entries).with_filter().select(first),
+        }
     }
 }
 

@@ -89,12 +89,18 @@ impl<'a> Comparison<'a> {
         self.observation.release_record().is_some_and(|record| record.kind == ReleaseKind::Repair)
     }
 
+    fn is_renewal(&self) -> bool {
+        self.observation.renewal().is_some()
+    }
+
     fn title(&self) -> Span<'static> {
         let theme = self.context.theme();
         let (old, new) = (&self.old.name, &self.new.name);
         let in_use = self.observation.version_name(&self.release.in_use);
         let (text, style) = match (self.release.state, self.is_running()) {
             _ if self.is_repair() => (format!("{in_use} is in use"), theme.ok),
+            (ReleaseState::Rejected, _) if self.is_renewal() => ("The renewal has stopped".to_owned(), theme.error),
+            (_, true) if self.is_renewal() => (format!("Renewing the clones of {in_use}"), theme.capacity),
             (ReleaseState::Trial, _) => (format!("Trying {new}"), theme.capacity),
             (ReleaseState::Accepted, true) => (format!("Replacing {old} by {new}"), theme.capacity),
             (ReleaseState::Accepted, false) => (format!("{new} is in use"), theme.ok),
@@ -131,7 +137,9 @@ impl<'a> Comparison<'a> {
         let preparation = self.context.cluster.observation.as_ref().map(|seen| seen.preparation_time());
         let step = release_step_duration(&spec.timing) + preparation.unwrap_or_default();
         let time = format_duration(step.saturating_mul(left));
-        let fallback = if self.release.state == ReleaseState::Trial {
+        let fallback = if self.is_renewal() {
+            "If a new droplet fails, the renewal stops.".to_owned()
+        } else if self.release.state == ReleaseState::Trial {
             format!("If it fails, it is removed, and {} stays.", self.old.name)
         } else {
             format!("If a new droplet fails, {} is used again.", self.old.name)
@@ -217,11 +225,12 @@ impl<'a> Comparison<'a> {
     fn past(&self) -> Vec<Line<'static>> {
         let theme = self.context.theme();
         let line = |past: &PastRelease| {
-            let PastRelease { record, snapshot, result } = past;
+            let (PastRelease { record, snapshot, rejection, .. }, result) = (past, past.outcome());
             let when = format!("{:>4} ago  ", age(elapsed(record.at, self.observation.at)));
-            let why = record.verdict.as_ref().map(|verdict| format!(": {}", verdict.reason())).unwrap_or_default();
+            let why = record.verdict.as_ref().map(|_| format!(": {}", past.reason())).unwrap_or_default();
             let what = format!("{} {snapshot}, from {}  ", record.kind.word(), record.host);
-            let result = if record.has_failed() { Span::styled(*result, theme.error) } else { result.bold() };
+            let is_bad = record.has_failed() || rejection.is_some();
+            let result = if is_bad { Span::styled(result, theme.error) } else { result.bold() };
             Line::from(vec![Span::styled(when, theme.label), what.into(), result, why.into()])
         };
         PastRelease::all(self.observation).iter().rev().map(line).collect()

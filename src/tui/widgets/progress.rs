@@ -89,7 +89,12 @@ impl<'a> RunningOperation<'a> {
 #[must_use]
 pub fn describe_release(observation: &Observation) -> Option<String> {
     let release = observation.release.as_ref().filter(|_| observation.releasing.is_some())?;
-    let verb = if release.state == ReleaseState::Rejected { "Going back to" } else { "Releasing" };
+    let verb = match (release.state == ReleaseState::Rejected, observation.renewal().is_some()) {
+        (true, true) => "Stopping the renewal of",
+        (true, false) => "Going back to",
+        (false, true) => "Renewing",
+        (false, false) => "Releasing",
+    };
     Some(format!("{verb} {}", observation.version_name(release.target())))
 }
 

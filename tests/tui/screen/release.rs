@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crossterm::event::KeyCode;
-use dropscale::cluster::{Image, Release, ReleaseState, Version};
+use dropscale::cluster::{Image, Membership, Release, ReleaseRecord, ReleaseState, Version};
 use dropscale::findings::{Finding, FindingKind};
 use dropscale::scaling::{Change, Operation};
 use dropscale::tui::Task;
@@ -69,4 +69,38 @@ fn server_errors_get_a_chart_even_in_a_small_terminal() {
     screen.update(|state| state.clusters[0].findings = Arc::new(vec![finding]));
     screen.expect("Server errors");
     assert!(!screen.text().lines().next().unwrap().contains("healthy"), "{}", screen.text());
+}
+
+/// Gives the cluster a release of `web-next` that has ended in this state.
+fn after_release(state: ReleaseState, verdict: &str) -> Screen {
+    let mut screen = with_new_snapshot();
+    screen.update_observation(|seen| {
+        let (size, at) = (seen.members[0].droplet.size.slug.clone(), seen.at.as_second() - 120);
+        let [old, new] = [0, 1].map(|i| Version { image: seen.snapshots[i].id, size: size.clone() });
+        let (in_use, other) = if state == ReleaseState::Accepted { (new, old) } else { (old, new) };
+        seen.release = Some(Release { number: 2, state, in_use, other, has_extra: false });
+        let tag = format!("dropscale-deploy:web:{at}:1:2:{at}:release:{NEW}:{size}:::{NEW}::0:{verdict}:bastion");
+        seen.load_balancer.as_mut().unwrap().membership = Membership::ById;
+        seen.release_records = vec![ReleaseRecord::parse("web", &tag).unwrap()];
+    });
+    screen
+}
+
+#[test]
+fn a_rejected_snapshot_is_called_so_and_not_preselected() {
+    let mut screen = after_release(ReleaseState::Rejected, "start");
+    screen.keys("N");
+    screen.expect("rejected 2m ago: a new droplet did not get into service");
+    screen.press(KeyCode::Enter);
+    screen.expect_absent("Release snapshot web-next");
+}
+
+#[test]
+fn going_back_first_offers_to_retire_the_base_droplet() {
+    let mut screen = after_release(ReleaseState::Accepted, "few");
+    screen.keys("Rt");
+    screen.expect("The base droplet runs the bad version");
+    screen.press(KeyCode::Enter);
+    screen.expect("takes the place");
+    screen.expect("Do not delete it");
 }
