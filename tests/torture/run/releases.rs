@@ -44,6 +44,16 @@ impl RandomRun {
         }
     }
 
+    fn check_advice(&self, seen: &Observation) {
+        let (spec, policy) = (&self.plan.spec, &self.plan.policy.in_force(seen));
+        let undone = Deployment::undo(seen).map(|undo| undo.version().image);
+        let images = seen.snapshots.iter().map(|image| (image.name.clone(), image.id)).collect();
+        let texts = findings(seen, spec, policy).into_iter().map(|finding| finding.text());
+        for text in texts.chain([ReleaseProgress::new(seen, spec, policy).text]) {
+            lock(&self.checker).check_advice(&text, undone, &images, seen.at);
+        }
+    }
+
     pub(super) async fn follow_advice(self) {
         let mut helper = self.life(self.plan.next, HELPER);
         let (nonces, mut retries) = (helper.nonces(), 0);
@@ -60,6 +70,7 @@ impl RandomRun {
             let policy = self.plan.policy.in_force(&seen);
             let progress = ReleaseProgress::new(&shown, &self.plan.spec, &policy);
             lock(&self.checker).note(&self.clock, &progress.text);
+            self.check_advice(&shown);
             if let NextStep::Blocked(blockage) = progress.step {
                 lock(&self.checker).tally.freed += 1;
                 let has_given_up = matches!(blockage.refusal, Refusal::NotReleased(NotReleased::GaveUp { .. }));
@@ -95,6 +106,7 @@ impl Living {
     }
 
     async fn ask_for_something(&mut self, seen: &Observation, machine: &mut Machine) {
+        self.run.check_advice(seen);
         let until = seen.at + Duration::from_secs(self.rng.u64(60..900));
         let snapshot = self.rng.choice(seen.snapshots.iter().rev().take(4)).map(|image| image.id);
         let what = match self.rng.u8(0..if self.run.plan.has_jobs() { 20 } else { 16 }) {

@@ -31,6 +31,7 @@ impl Checker {
             self.disturbed = now_of(world);
         }
         self.follow_limits(now_of(world));
+        self.follow_rejections(now_of(world));
     }
 
     /// Returns true if a release may have one droplet more than the maximum.

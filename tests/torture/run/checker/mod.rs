@@ -8,6 +8,7 @@ mod jobs;
 mod locks;
 mod ownership;
 mod reboots;
+mod rejected;
 mod report;
 mod seen;
 mod settled;
@@ -74,6 +75,8 @@ pub struct Checker {
     made_room: Option<u64>,
     /// The reboot that each caller was asked for.
     reboots: BTreeMap<u32, Reboot>,
+    /// The images that were rejected or rolled back, and when.
+    rejected: BTreeMap<u64, Timestamp>,
     pub(super) servers: Option<SshServers>,
     broken: Option<String>,
     steps: VecDeque<String>,
@@ -108,6 +111,7 @@ impl Checker {
             asked: BTreeSet::new(),
             made_room: None,
             reboots: BTreeMap::new(),
+            rejected: BTreeMap::new(),
             servers: None,
             broken: None,
             steps: VecDeque::new(),
@@ -157,6 +161,7 @@ impl Checker {
         self.step(now, &format!("{:>7}  {} {}", call.caller, call.method, call.path));
         let before = std::mem::replace(&mut self.droplets, after);
         self.follow_limits(now);
+        self.follow_rejections(now);
         self.joined.extend(before.iter().filter(|(_, seen)| seen.attached).map(|(id, _)| *id));
         let changes = |(id, is): (&u64, &Seen)| {
             let Some(was) = before.get(id) else { return false };
@@ -216,6 +221,7 @@ impl Checker {
         faults.extend(self.check_reboot_removes_nothing(call, before));
         faults.extend(self.check_blame(call, before, now));
         faults.extend(self.check_prepared(before, now));
+        faults.extend(self.check_version(call, before, now));
         faults.extend(self.check_unlock(call));
         if self.is_operation(call, before) {
             faults.extend(self.check_claim(call.caller, now));
