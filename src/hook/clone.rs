@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
+
 use super::{HookCall, Hooks};
-use crate::cluster::{ClusterSpec, Droplet, Nonce};
+use crate::cluster::{ClusterSpec, Droplet, DropletId, Nonce};
 
 /// How long one run of `clone.check` may take.
 const CHECK_LIMIT: Duration = Duration::from_secs(30);
@@ -13,6 +15,19 @@ const AGENT_VARIABLE: &str = "SSH_AUTH_SOCK";
 
 /// Ends when a new droplet has run its user data and installed its agents. `assets/dispatch.sh` allows it for every key.
 pub(crate) const WAIT_FOR_CLOUD_INIT: &str = "cloud-init status --wait";
+
+/// A clone whose last words are read. Clusters of different accounts can have the same name, so it says whose it is.
+#[derive(Debug, Clone)]
+pub struct FailedClone {
+    /// The clone.
+    pub droplet: Droplet,
+    /// The ID of its account, if the token may read that.
+    pub account: Option<String>,
+    /// The base droplet of its cluster.
+    pub base: Option<DropletId>,
+    /// The server's time.
+    pub at: Timestamp,
+}
 
 /// A program for a droplet.
 #[derive(Debug, Clone, PartialEq, Eq)]

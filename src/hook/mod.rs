@@ -10,10 +10,9 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use jiff::Timestamp;
 
 pub(crate) use self::clone::WAIT_FOR_CLOUD_INIT;
-pub use self::clone::{CloneCall, CloneHooks, HookCommand, Preparation};
+pub use self::clone::{CloneCall, CloneHooks, FailedClone, HookCommand, Preparation};
 pub(crate) use self::contact::Contact;
 pub use self::process::Processes;
 pub(crate) use self::process::{is_executable, program_name, run_here};
@@ -103,7 +102,7 @@ pub trait Hooks: fmt::Debug + Send + Sync {
     }
 
     /// Keeps the last log lines of a clone that is about to be removed.
-    fn keep_last_words(&self, _spec: &ClusterSpec, _droplet: &Droplet, _now: Timestamp) -> BoxFuture<'static, ()> {
+    fn keep_last_words(&self, _spec: &ClusterSpec, _clone: FailedClone) -> BoxFuture<'static, ()> {
         async {}.boxed()
     }
 

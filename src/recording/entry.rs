@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::{Droplet, DropletId, DropletStatus, Health, Member, Observation, Role, Size, Timing, elapsed};
 use crate::findings::Level;
+use crate::hook::FailedClone;
 use crate::live::StoredSample;
 use crate::logs::LastLines;
 
@@ -119,11 +120,15 @@ pub struct LastWords {
     pub cloud_init: Vec<String>,
     /// Why lines are missing.
     pub problem: Option<String>,
+    /// The base droplet, which tells the cluster if the account is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base: Option<u64>,
 }
 
 impl LastWords {
-    pub(crate) fn new(droplet: &Droplet, at: Timestamp, LastLines { log, cloud_init, problem }: LastLines) -> Self {
-        Self { at: at.as_second(), droplet: droplet.id.0, name: droplet.name.clone(), log, cloud_init, problem }
+    pub(crate) fn new(clone: &FailedClone, LastLines { log, cloud_init, problem }: LastLines) -> Self {
+        let (at, base) = (clone.at.as_second(), clone.base.map(|id| id.0));
+        Self { at, droplet: clone.droplet.id.0, name: clone.droplet.name.clone(), log, cloud_init, problem, base }
     }
 
     /// Says what was kept. It quotes no line, since those can contain secrets.

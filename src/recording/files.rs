@@ -1,6 +1,7 @@
 //! The files of recordings. Each has one writer and one hour of one cluster, so writers never meet, and reading a night opens only
 //! that night.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::hash::Hasher;
 use std::io;
@@ -46,6 +47,11 @@ impl RecordingKey {
         Self { cluster: hash(&format!("{api_url} {cluster}")), account: account.map_or(0, hash) }
     }
 
+    /// Returns true if a file is known to be from the same account.
+    pub(super) fn is_certain_of(self, file: &RecordedFile) -> bool {
+        self.account != 0 && self == file.key
+    }
+
     fn matches(self, other: Self) -> bool {
         self.cluster == other.cluster && (self.account == other.account || self.account == 0 || other.account == 0)
     }
@@ -71,6 +77,14 @@ pub struct RecordedFile {
     pub hour: i64,
     key: RecordingKey,
     pub run: String,
+}
+
+/// Counts the known accounts that have files of a cluster with this name.
+pub fn count_accounts(state_folders: &[&Path], key: RecordingKey) -> usize {
+    let folders: Vec<PathBuf> = state_folders.iter().map(|state| folder(state)).collect();
+    let files = folders.iter().filter_map(|folder| list(folder).ok()).flatten();
+    let keys = files.map(|file| file.key).filter(|other| other.cluster == key.cluster && other.account != 0);
+    keys.collect::<BTreeSet<_>>().len()
 }
 
 /// Returns the files in no order. It leaves out whatever has another kind of name.
@@ -104,8 +118,11 @@ pub fn prune(folder: &Path, retention: RecordingLimits, now_hour: i64, room_byte
     files.stable_sort_by_key(|file| std::cmp::Reverse(file.hour));
     let mut bytes = room_bytes;
     for file in files {
-        bytes += fs::metadata(&file.path).map_or(0, |it| it.len());
-        if bytes > retention.bytes || file.hour <= now_hour - retention.hours {
+        let length = fs::metadata(&file.path).map_or(0, |it| it.len());
+        // A damaged file of any size must not push the older ones out.
+        let is_too_long = length > retention.bytes;
+        bytes += if is_too_long { 0 } else { length };
+        if is_too_long || bytes > retention.bytes || file.hour <= now_hour - retention.hours {
             // Another process may have been faster.
             let _ = fs::remove_file(&file.path);
         }

@@ -12,7 +12,7 @@ use super::Recorder;
 use super::entry::{LastWords, RecordedDroplet, RecordedEntry};
 use crate::cloud::SystemClock;
 use crate::cluster::{ClusterSpec, Droplet, Member, Nonce, Outliers, Role};
-use crate::hook::{CloneCall, CloneHooks, HookCall, HookEnd, HookError, Hooks};
+use crate::hook::{CloneCall, CloneHooks, FailedClone, HookCall, HookEnd, HookError, Hooks};
 use crate::live::{LiveSample, Sampler, StoredSample};
 use crate::logs::read_last_lines;
 use crate::ssh::{ConfiguredHooks, Ssh};
@@ -67,17 +67,19 @@ impl Hooks for LastWordsHooks {
         self.hooks.run_for(call)
     }
 
-    fn keep_last_words(&self, spec: &ClusterSpec, droplet: &Droplet, now: Timestamp) -> BoxFuture<'static, ()> {
-        let (ssh, spec, droplet) = (self.hooks.ssh(), spec.clone(), droplet.clone());
+    fn keep_last_words(&self, spec: &ClusterSpec, clone: FailedClone) -> BoxFuture<'static, ()> {
+        let (ssh, spec) = (self.hooks.ssh(), spec.clone());
         let (recorder, collected) = (self.recorder.clone(), Arc::clone(&self.collected));
         async move {
-            let lines = read_last_lines(&ssh, &droplet, &spec.logs, READING_TIME);
-            let (lines, sample) = join(lines, timeout(READING_TIME, sample(&ssh, &droplet))).await;
-            let words = LastWords::new(&droplet, now, lines);
+            let lines = read_last_lines(&ssh, &clone.droplet, &spec.logs, READING_TIME);
+            let (lines, sample) = join(lines, timeout(READING_TIME, sample(&ssh, &clone.droplet))).await;
+            let words = LastWords::new(&clone, lines);
             if let Some(recorder) = recorder {
-                recorder.keep_last_words(&spec.name, &droplet, &words, sample.ok().flatten());
+                recorder.keep_last_words(&spec.name, &clone, &words, sample.ok().flatten());
             }
             if let Some(all) = lock(&collected).as_mut() {
+                // A worker can be read before and after its last job.
+                all.retain(|earlier| earlier.droplet != words.droplet || words.log.is_empty());
                 all.push(words);
             }
         }
@@ -89,15 +91,16 @@ impl Recorder {
     pub(crate) fn keep_last_words(
         &self,
         cluster: &str,
-        droplet: &Droplet,
+        clone: &FailedClone,
         words: &LastWords,
         sample: Option<LiveSample>,
     ) {
-        let (at, clone) = (words.at, RecordedDroplet::of(&as_member(droplet)));
+        let (at, droplet) = (words.at, RecordedDroplet::of(&as_member(&clone.droplet)));
         // The local clock may differ from the server's.
         let sample = sample.map(|sample| RecordedEntry::Live(words.droplet, StoredSample::of(&sample, None).at(at)));
-        let entries = [RecordedEntry::Droplet(clone), RecordedEntry::LastWords(words.clone())];
-        self.append(self.key(cluster, None), at, entries.into_iter().chain(sample).map(|entry| (at, entry)).collect());
+        let entries = [RecordedEntry::Droplet(droplet), RecordedEntry::LastWords(words.clone())];
+        let key = self.key(cluster, clone.account.as_deref());
+        self.append(key, at, entries.into_iter().chain(sample).map(|entry| (at, entry)).collect());
     }
 }
 

@@ -2,11 +2,12 @@
 //!
 //! `entry` is the format, `files` says where it is and for how long, and `writer` appends to it from its own thread. `watch` turns
 //! the worker's state into entries, `sampling` adds live samples, and `last_words` the logs of failed clones. `reader` collects
-//! the entries of a period, and `replay` arranges them for the screen.
+//! the entries of a period, `owner` leaves out those of other accounts, and `replay` arranges them for the screen.
 
 mod entry;
 mod files;
 mod last_words;
+mod owner;
 mod reader;
 mod replay;
 mod sampling;
@@ -14,6 +15,7 @@ mod watch;
 mod writer;
 
 pub use entry::{LaneState, LastWords, RecordedDroplet, RecordedEvent};
+pub(crate) use files::count_accounts;
 pub use files::{RecordingKey, RecordingLimits};
 pub(crate) use last_words::LastWordsHooks;
 pub use reader::{RecordedPeriod, read_live};

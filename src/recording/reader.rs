@@ -1,6 +1,6 @@
 //! Collects the entries of a period, also while they are written. A damaged line costs only itself.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::entry::{LastWords, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, time};
 use super::files::{self, RecordingKey};
+use super::owner::OwnDroplets;
 use crate::cluster::{Metric, Sample, Series};
 use crate::live::{LiveBatch, LiveSample, LiveUpdate, StoredSample};
 use crate::sort::Sort;
@@ -15,8 +16,15 @@ use crate::sort::Sort;
 /// Longer lines are damaged.
 const MAX_LINE_BYTES: u64 = 1 << 20;
 
+/// A longer file is damaged, and is not read. The busiest hour of a cluster has less than half of that.
+const MAX_FILE_BYTES: u64 = 200_000_000;
+
 const LIVE: &[u8] = br#"{"live":"#;
-const DROPLET: &[u8] = br#"{"droplet":"#;
+pub(super) const DROPLET: &[u8] = br#"{"droplet":"#;
+pub(super) const LAST_WORDS: &[u8] = br#"{"last_words":"#;
+
+/// The lines that only charts need.
+const FOR_CHARTS: [&[u8]; 2] = [br#"{"metrics":"#, br#"{"seen":"#];
 
 /// What was recorded of a cluster, without the live samples.
 #[derive(Debug, Default)]
@@ -29,18 +37,40 @@ pub struct RecordedPeriod {
     pub last_words: Vec<LastWords>,
     /// The lines that cannot be read.
     pub damaged: usize,
+    /// The files that are too long to be read.
+    pub oversized: BTreeSet<PathBuf>,
     /// How far each file was read.
     offsets: BTreeMap<PathBuf, u64>,
+    /// Without them, the cluster's name decides which files are read.
+    own: Option<OwnDroplets>,
+    skips_charts: bool,
 }
 
 impl RecordedPeriod {
+    /// Returns one that only reads droplets, events and last words.
+    pub(crate) fn without_charts() -> Self {
+        Self { skips_charts: true, ..Self::default() }
+    }
+
+    /// From now on, reads only files of the account, and those that share a droplet with the cluster. These are some of its droplets.
+    pub fn identify(&mut self, droplets: impl IntoIterator<Item = u64>) {
+        self.own.get_or_insert_default().ids.extend(droplets);
+    }
+
     /// Adds what is new in the hours of a period. Returns true if there was anything.
     pub fn read(&mut self, state_folder: &Path, key: RecordingKey, period: [i64; 2]) -> io::Result<bool> {
         let (mut has_news, mut samples) = (false, BTreeMap::<(u64, Metric), Vec<Sample>>::new());
-        for file in files::find(state_folder, key, period)? {
+        let mut files = files::find(state_folder, key, period)?;
+        if let Some(own) = &mut self.own {
+            own.ids.extend(self.droplets.keys());
+            own.select(&mut files, key);
+        }
+        for file in files {
+            self.oversized.extend(is_oversized(&file.path).then(|| file.path.clone()));
             let (start, run) = (self.offsets.get(&file.path).copied().unwrap_or(0), Arc::from(file.run));
             let end = read_lines(&file.path, start, |line| {
-                if !line.starts_with(LIVE) {
+                let is_skipped = self.skips_charts && FOR_CHARTS.iter().any(|start| line.starts_with(start));
+                if !is_skipped && !line.starts_with(LIVE) {
                     self.add(line, &run, &mut samples);
                 }
             });
@@ -122,8 +152,15 @@ pub fn read_live(state_folders: &[PathBuf], key: RecordingKey, period: [i64; 2])
     seconds.into_iter().map(|(second, updates)| LiveBatch { second, updates }).collect()
 }
 
+fn is_oversized(path: &Path) -> bool {
+    path.metadata().is_ok_and(|about| about.len() > MAX_FILE_BYTES)
+}
+
 /// Passes on the whole lines after an offset. Returns the offset after them. A file that was deleted meanwhile has none.
-fn read_lines(path: &Path, mut offset: u64, mut receive: impl FnMut(&[u8])) -> u64 {
+pub(super) fn read_lines(path: &Path, mut offset: u64, mut receive: impl FnMut(&[u8])) -> u64 {
+    if is_oversized(path) {
+        return offset;
+    }
     let open =
         || File::open(path).and_then(|mut file| file.seek(SeekFrom::Start(offset)).map(|_| BufReader::new(file)));
     let Ok(mut file) = open() else { return offset };

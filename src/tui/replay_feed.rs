@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use crate::cluster::plural;
-use crate::journal::SERVICE_FOLDER;
+use crate::journal::{self, SERVICE_FOLDER};
 use crate::live::LiveBatch;
 use crate::recording::{Playback, RecordedPeriod, Recorder, RecordingKey, read_live};
 use crate::worker::{AppState, PastMetrics};
@@ -124,7 +124,12 @@ impl PastReader {
         let is_other = self.loaded.replace((key, range, now / RESTART_S)) != self.loaded;
         if is_other {
             self.recording = RecordedPeriod::default();
+            let journals = self.folders.iter().filter_map(|folder| journal::read(folder).ok());
+            let records = journals.flat_map(|journal| journal.records);
+            let own = records.filter(|record| record.account.is_some() && record.account == seen.account_id);
+            self.recording.identify(own.filter_map(|record| record.droplet));
         }
+        self.recording.identify(seen.members.iter().map(|member| member.droplet.id.0));
         let (has_news, problem) = self.read_files(key, [now - i64::try_from(range.as_secs()).ok()?, now + RESTART_S]);
         let is_changed = is_other || has_news || !Arc::ptr_eq(&self.history, &cluster.history);
         let has_moved = std::mem::replace(&mut self.moment, request.moment) != request.moment;
@@ -137,7 +142,13 @@ impl PastReader {
         } else {
             known.replay
         };
-        let read = |moment: i64| read_live(&self.folders, key, [moment - BEFORE_S, moment + AFTER_S]);
+        let read = |moment: i64| {
+            let mut batches = read_live(&self.folders, key, [moment - BEFORE_S, moment + AFTER_S]);
+            for batch in &mut batches {
+                batch.updates.retain(|update| self.recording.droplets.contains_key(&update.member.droplet.id.0));
+            }
+            batches
+        };
         Some(RecordedPast {
             cluster: request.cluster,
             replay,
@@ -159,6 +170,7 @@ impl PastReader {
         }
         let damaged =
             (self.recording.damaged > 0).then(|| format!("{} skipped", plural(self.recording.damaged, "damaged line")));
-        (has_news, problem.or(damaged))
+        let oversized = self.recording.oversized.first().map(|_| "a damaged file was skipped".to_owned());
+        (has_news, problem.or(oversized).or(damaged))
     }
 }

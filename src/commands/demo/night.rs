@@ -10,8 +10,8 @@ use tempfile::TempDir;
 use tokio::time::sleep;
 
 use crate::cloud::{Clock, SystemClock};
-use crate::cluster::{ClusterSpec, Droplet};
-use crate::hook::{CloneHooks, HookCall, HookError, Hooks, Processes};
+use crate::cluster::ClusterSpec;
+use crate::hook::{CloneHooks, FailedClone, HookCall, HookError, Hooks, Processes};
 use crate::logs::LastLines;
 use crate::policy::Policy;
 use crate::program::exit::{Exit, Failure};
@@ -126,10 +126,10 @@ impl Hooks for NightHooks {
         CloneHooks { records: true, ..CloneHooks::default() }
     }
 
-    fn keep_last_words(&self, spec: &ClusterSpec, droplet: &Droplet, now: Timestamp) -> BoxFuture<'static, ()> {
-        let log = self.world.with(|world| world.last_log_lines(droplet));
+    fn keep_last_words(&self, spec: &ClusterSpec, clone: FailedClone) -> BoxFuture<'static, ()> {
+        let log = self.world.with(|world| world.last_log_lines(&clone.droplet));
         let lines = LastLines { log, cloud_init: Vec::new(), problem: None };
-        self.recorder.keep_last_words(&spec.name, droplet, &LastWords::new(droplet, now, lines), None);
+        self.recorder.keep_last_words(&spec.name, &clone, &LastWords::new(&clone, lines), None);
         async {}.boxed()
     }
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::TaggedClone;
 use super::check::{IfUnrunnable, run_check};
 use super::leave::{FINISHING, Removal};
+use super::{TaggedClone, last_words};
 use crate::cloud::{ActionStatus, CloudError, DropletAction, DynCloud};
 use crate::cluster::{
     ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation, OperationTag, elapsed,
@@ -91,14 +91,20 @@ pub async fn postpone(removal: &Removal<'_>) -> Result<Option<Done>, Stop> {
     if !is_postponed {
         return Ok(None);
     }
-    match clone.require_removable(work.run, &droplet) {
+    let has_failed = match clone.require_removable(work.run, &droplet) {
         // The rest of the removal takes its tag away.
         Err(_) if terms.is_resumed && !is_marked => return Ok(None),
         Err(refusal) if !is_marked => return Err(refusal.into()),
-        _ if terms.is_resumed => {}
-        _ => drop(removal.read_if_spare().await?),
-    }
+        _ if terms.is_resumed => false,
+        _ => {
+            let seen = removal.read_if_spare().await?;
+            seen.member(clone.id).is_some_and(|member| last_words::has_failed(member, &seen, &work.run.spec))
+        }
+    };
     mark_finishing(work, &droplet).await?;
+    if has_failed {
+        last_words::keep(work, &droplet).await;
+    }
     Ok(Some(Done::new(&clone.name, FINISHING)))
 }
 
@@ -110,7 +116,9 @@ pub async fn postpone_undoing(work: &DropletWork<'_>, droplet: &Droplet) -> Resu
     if work.run.spec.lacks_drain() {
         return Err(Refusal::NoDrainCommand.into());
     }
-    mark_finishing(work, droplet).await.map(|()| true)
+    mark_finishing(work, droplet).await?;
+    last_words::keep(work, droplet).await;
+    Ok(true)
 }
 
 /// Gives a clone the finishing tag, in place of those of other operations. Waits until lists show that, because the next removal

@@ -1,4 +1,5 @@
-//! Lets the logs of a failed clone be kept. That comes before the last checks of its removal, and nothing depends on it.
+//! Lets the logs of a failed clone be kept. That comes before the last checks of its removal, and nothing depends on it. A worker is also read
+//! when it is marked, since nothing shows after its last job that it has failed.
 
 use std::time::Duration;
 
@@ -6,6 +7,7 @@ use tokio::time::timeout;
 
 use crate::cloud::DynCloud;
 use crate::cluster::{ClusterSpec, Droplet, Health, Member, Observation, ReleaseState};
+use crate::hook::FailedClone;
 use crate::scaling::run::DropletWork;
 
 const LONGEST_DELAY: Duration = Duration::from_secs(10);
@@ -23,6 +25,9 @@ pub async fn keep(work: &DropletWork<'_>, droplet: &Droplet) {
     let (hooks, spec) = (work.run.cloud.hooks(), &work.run.spec);
     if hooks.of_cluster(&spec.name).records {
         work.note("reading its last log lines");
-        let _ = timeout(LONGEST_DELAY, hooks.keep_last_words(spec, droplet, work.run.cloud.clock().now())).await;
+        let seen = work.run.reader.lock().await.last.as_ref().map(|(_, seen)| (seen.account_id.clone(), seen.base));
+        let (account, base) = seen.unwrap_or_default();
+        let clone = FailedClone { droplet: droplet.clone(), account, base, at: work.run.cloud.clock().now() };
+        let _ = timeout(LONGEST_DELAY, hooks.keep_last_words(spec, clone)).await;
     }
 }

@@ -265,3 +265,15 @@ fn the_recording_follows_a_new_user_and_pauses_no_hook() {
         assert!(!service.stop().contains("`clone.check` fails"));
     });
 }
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn a_worker_that_never_passes_its_check_has_last_words() {
+    let workers = Workers::start(0, Key::Unrestricted, &format!("{CHECK}\nrecord = true\nlogs.files = ['~/*.log']"));
+    let config = fs::read_to_string(workers.0.path("config.toml")).unwrap();
+    workers.0.write("config.toml", &config.replace("step_poll", "health = '2s', step_poll"));
+    workers.hook(LATER, "check", "exit 1");
+    workers.0.write("later/app.log", "ERROR no queue\n");
+    let output = workers.run("up --yes") + &workers.run("doctor --fix --yes");
+    assert!(workers.run("history --details").contains("ERROR no queue"), "{output}");
+}

@@ -26,6 +26,7 @@ fn night(droplets: usize, size: (u16, u16)) -> Screen {
     let log = ["resizing upload 8841 (212 MB)", "Out of memory: Killed process 811", "error: <b>connect() failed</b>"];
     let log = log.map(|text| format!("2025-11-24T11:37:55+0000 {name} shop[811]: {text}")).into();
     recording.last_words.push(LastWords {
+        base: None,
         at: now - 1325,
         droplet: lost.0,
         name,
