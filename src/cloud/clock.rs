@@ -2,10 +2,11 @@
 //! `Date` header of its responses, so a wrong local clock does no harm.
 
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use jiff::{SignedDuration, Timestamp};
+use tokio::time::Instant;
 
 use crate::cluster::format_duration;
 
@@ -47,12 +48,17 @@ impl fmt::Display for WrongClock {
 
 const UNKNOWN: i64 = i64::MIN;
 
+/// A larger jump of the server's time needs a second response.
+const PLAUSIBLE_JUMP: SignedDuration = SignedDuration::from_hours(1);
+
 /// DigitalOcean's clock: the local one, corrected by the latest response.
 #[derive(Clone)]
 pub struct ServerClock {
     local: Arc<dyn Clock>,
     /// How far the server is ahead of the local clock.
     offset_ms: Arc<AtomicI64>,
+    /// The date of the last response, and when that arrived.
+    last_date: Arc<Mutex<Option<(Timestamp, Instant)>>>,
 }
 
 impl Clock for ServerClock {
@@ -65,7 +71,7 @@ impl ServerClock {
     /// Returns a clock that equals `local` until the first response.
     #[must_use]
     pub fn new(local: Arc<dyn Clock>) -> Self {
-        Self { local, offset_ms: Arc::new(AtomicI64::new(UNKNOWN)) }
+        Self { local, offset_ms: Arc::new(AtomicI64::new(UNKNOWN)), last_date: Arc::default() }
     }
 
     /// Returns the server's time, or the local time before the first response.
@@ -85,10 +91,17 @@ impl ServerClock {
     }
 
     /// Corrects the clock by the `Date` header of a response. The header has whole seconds, so smaller differences are
-    /// ignored: otherwise the clock would jitter.
+    /// ignored: otherwise the clock would jitter. So is a single date that is far off, since tags and files would seem to have expired.
     pub fn sync(&self, date: Timestamp) {
         let measured = date.duration_since(self.local.now());
         let known = self.offset().unwrap_or_default();
+        let last = self.last_date.lock().unwrap_or_else(PoisonError::into_inner).replace((date, Instant::now()));
+        let is_confirmed = last.is_none_or(|(last, at)| {
+            last.checked_add(at.elapsed()).is_ok_and(|expected| date.duration_since(expected).abs() < PLAUSIBLE_JUMP)
+        });
+        if !is_confirmed && (measured - known).abs() >= PLAUSIBLE_JUMP {
+            return;
+        }
         let offset = if (measured - known).abs() > SignedDuration::from_millis(1500) { measured } else { known };
         self.offset_ms.store(i64::try_from(offset.as_millis()).unwrap_or(0), Ordering::Relaxed);
     }
@@ -115,5 +128,15 @@ mod tests {
         assert_eq!(clock.now(), server);
         clock.sync(Timestamp::from_second(5_001).unwrap());
         assert_eq!(clock.now(), server, "one second is within the header's precision");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_date_that_is_far_off_needs_a_second_response() {
+        let [right, wrong] = [1_000, 3_000_000].map(|second| Timestamp::from_second(second).unwrap());
+        let clock = ServerClock::new(Arc::new(TokioClock::starting_at(right)));
+        for (date, now) in [(right, right), (wrong, right), (right, right), (wrong, right), (wrong, wrong)] {
+            clock.sync(date);
+            assert_eq!(clock.now(), now);
+        }
     }
 }

@@ -88,6 +88,10 @@ pub struct LiveRecorder {
 impl LiveRecorder {
     pub fn record(&mut self, batch: LiveBatch, cluster: &ClusterState, recorder: &Recorder) {
         let now = batch.second;
+        if now < self.timeline.second - CALM_INTERVAL_S {
+            // The clock was wrong.
+            *self = Self { next_event: self.next_event, ..Self::default() };
+        }
         let mut entries: Entries = self.report_unreadable(&batch).into_iter().collect();
         self.timeline.add(batch);
         let has_new_anomaly = self.add_anomalies(cluster, &mut entries);

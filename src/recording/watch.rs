@@ -38,12 +38,17 @@ pub struct StateRecorder {
     /// The hours whose file describes a droplet.
     described: BTreeSet<(i64, u64)>,
     next_event: u64,
+    lost_batches: u64,
 }
 
 impl StateRecorder {
     /// Records what is new. Events wait for the first refresh, which tells the account.
     pub fn record(&mut self, cluster: &ClusterState, recorder: &Recorder) {
         let Some(seen) = cluster.observation.as_deref() else { return };
+        if std::mem::replace(&mut self.lost_batches, recorder.lost_batches()) != self.lost_batches {
+            // Without its description, nothing is shown of a droplet.
+            (self.described, self.refresh) = (BTreeSet::new(), None);
+        }
         let mut entries = Entries::new();
         self.add_refresh(cluster, seen, &mut entries);
         if !Arc::ptr_eq(&self.history, &cluster.history) {
@@ -68,7 +73,11 @@ impl StateRecorder {
         for member in &seen.members {
             droplets.entry(LaneState::of(member, &cluster.spec.timing, seen)).or_default().push(member.droplet.id.0);
         }
-        if self.refresh.as_ref().is_some_and(|last| last.droplets == droplets && at - last.at < REFRESH_INTERVAL_S) {
+        if self
+            .refresh
+            .as_ref()
+            .is_some_and(|last| last.droplets == droplets && (at - last.at).abs() < REFRESH_INTERVAL_S)
+        {
             return;
         }
         for member in &seen.members {

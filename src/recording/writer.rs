@@ -5,11 +5,13 @@ use std::fs::{DirBuilder, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use jiff::Timestamp;
 use rustix::fs::{OFlags, statvfs};
 
 use super::entry::RecordedEntry;
@@ -34,7 +36,13 @@ enum RecorderJob {
     Flush(SyncSender<()>),
 }
 
-type SharedProblem = Arc<Mutex<Option<String>>>;
+/// What was not written.
+#[derive(Debug, Default)]
+struct Losses {
+    batches: AtomicU64,
+    /// Why the last batch was lost.
+    problem: Mutex<Option<String>>,
+}
 
 /// Writes the recordings of this process.
 #[derive(Debug)]
@@ -45,7 +53,9 @@ pub struct Recorder {
     retention: RecordingLimits,
     /// The thread starts with the first entry.
     queue: OnceLock<SyncSender<RecorderJob>>,
-    problem: SharedProblem,
+    losses: Arc<Losses>,
+    /// The local time at the start, which no later change of a clock affects.
+    started: (i64, Instant),
 }
 
 impl Recorder {
@@ -53,7 +63,8 @@ impl Recorder {
     #[must_use]
     pub fn new(state_folder: &Path, api_url: &str, run: &str, retention: RecordingLimits) -> Self {
         let (state_folder, api_url, run) = (state_folder.to_owned(), api_url.to_owned(), run.to_owned());
-        Self { state_folder, api_url, run, retention, queue: OnceLock::new(), problem: Arc::default() }
+        let started = (Timestamp::now().as_second(), Instant::now());
+        Self { state_folder, api_url, run, retention, queue: OnceLock::new(), losses: Arc::default(), started }
     }
 
     #[must_use]
@@ -72,13 +83,19 @@ impl Recorder {
     /// Says why entries are being lost.
     #[must_use]
     pub fn problem(&self) -> Option<String> {
-        self.problem.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.losses.problem.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Never blocks.
+    pub(super) fn lost_batches(&self) -> u64 {
+        self.losses.batches.load(Ordering::Relaxed)
+    }
+
+    /// Never blocks. `now` is the server's time.
     pub(super) fn append(&self, key: RecordingKey, now: i64, entries: Entries) {
+        // A file is only old if both clocks say so.
+        let now = now.min(self.started.0.saturating_add_unsigned(self.started.1.elapsed().as_secs()));
         if !entries.is_empty() && self.queue().try_send(RecorderJob::Append { key, now, entries }).is_err() {
-            report(&self.problem, Some("the disk is too slow".to_owned()));
+            self.losses.report(Some("the disk is too slow".to_owned()));
         }
     }
 
@@ -93,21 +110,23 @@ impl Recorder {
     fn queue(&self) -> &SyncSender<RecorderJob> {
         self.queue.get_or_init(|| {
             let (sender, jobs) = sync_channel(QUEUE_LENGTH);
-            let (folder, run, problem) =
-                (files::folder(&self.state_folder), self.run.clone(), Arc::clone(&self.problem));
+            let (folder, run, losses) = (files::folder(&self.state_folder), self.run.clone(), Arc::clone(&self.losses));
             let appender =
                 Appender { folder, run, retention: self.retention, pruned_in: 0, unchecked_bytes: 0, is_torn: false };
             // Without a thread the queue is closed, which `append` reports.
-            let _ = thread::Builder::new().name("recording".to_owned()).spawn(move || appender.serve(&jobs, &problem));
+            let _ = thread::Builder::new().name("recording".to_owned()).spawn(move || appender.serve(&jobs, &losses));
             sender
         })
     }
 }
 
-fn report(problem: &SharedProblem, new: Option<String>) {
-    let old = std::mem::replace(&mut *problem.lock().unwrap_or_else(PoisonError::into_inner), new.clone());
-    if let (None, Some(why)) = (old, new) {
-        tracing::warn!("Nothing is recorded: {why}. Scaling continues");
+impl Losses {
+    fn report(&self, new: Option<String>) {
+        self.batches.fetch_add(new.is_some().into(), Ordering::Relaxed);
+        let old = std::mem::replace(&mut *self.problem.lock().unwrap_or_else(PoisonError::into_inner), new.clone());
+        if let (None, Some(why)) = (old, new) {
+            tracing::warn!("Nothing is recorded: {why}. Scaling continues");
+        }
     }
 }
 
@@ -123,14 +142,13 @@ struct Appender {
 }
 
 impl Appender {
-    fn serve(mut self, jobs: &Receiver<RecorderJob>, problem: &SharedProblem) {
+    fn serve(mut self, jobs: &Receiver<RecorderJob>, losses: &Losses) {
         for job in jobs {
             match job {
                 RecorderJob::Append { key, now, entries } => {
                     let result = self.append(key, now.div_euclid(HOUR_S), &entries);
                     self.is_torn |= result.is_err();
-                    report(
-                        problem,
+                    losses.report(
                         result.err().map(|error| format!("cannot write to {}: {error}", self.folder.display())),
                     );
                 }

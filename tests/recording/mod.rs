@@ -186,3 +186,52 @@ fn the_first_version_of_the_format_is_read() {
         format!("{:?}", live[1].updates[0].samples[0].scan).contains("\"convert\", processes: 1, cpu_percent: 71.0")
     );
 }
+
+#[test]
+fn a_clock_that_is_a_month_ahead_deletes_nothing_and_stops_nothing() {
+    let (folder, now) = (tempfile::tempdir().unwrap(), jiff::Timestamp::now().as_second() / HOUR_S * HOUR_S);
+    let mut cluster = RecordedCluster::new(2, now - 3 * HOUR_S, folder.path(), "a", RETENTION);
+    for jump_s in [30 * 24 * HOUR_S, -30 * 24 * HOUR_S, 0] {
+        cluster.pass(600);
+        cluster.second += jump_s;
+    }
+    let replay = replay(folder.path());
+    assert_eq!([60, 1700].map(|second| replay.covers(time(now - 3 * HOUR_S + second))), [true; 2]);
+}
+
+#[test]
+fn droplets_are_described_again_after_a_failed_write() {
+    let folder = tempfile::tempdir().unwrap();
+    let (obstacle, mut cluster) =
+        (folder.path().join("recording"), RecordedCluster::new(2, START, folder.path(), "a", RETENTION));
+    fs::write(&obstacle, "").unwrap();
+    cluster.pass(30);
+    fs::remove_file(obstacle).unwrap();
+    let lost = cluster.lose_a_clone();
+    assert!(replay(folder.path()).lane(lost).is_some_and(|lane| lane.gone_by.is_some()));
+}
+
+#[test]
+fn a_file_far_above_the_limit_is_not_read_and_costs_no_other() {
+    let folder = tempfile::tempdir().unwrap();
+    RecordedCluster::new(2, START, folder.path(), "a", RETENTION).pass(2 * HOUR_S);
+    let [first, second] = &files(folder.path())[..] else { panic!() };
+    fs::File::options().write(true).open(second).unwrap().set_len(1 << 36).unwrap();
+    assert_eq!(read(folder.path()).oversized, [second.clone()].into());
+    RecordedCluster::new(2, START + 2 * HOUR_S, folder.path(), "b", RETENTION).pass(60);
+    assert!(first.exists() && !second.exists());
+}
+
+#[test]
+fn what_1e8ab29_has_recorded_is_read_by_those_who_know_its_droplets() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/1e8ab29/state");
+    let read = |droplets: &[u64]| {
+        let mut recording = RecordedPeriod::default();
+        recording.identify(droplets.iter().copied());
+        recording.read(&root, RecordingKey::new("http://127.0.0.1:47811", "web", None), ALWAYS).unwrap();
+        assert_eq!(recording.damaged, 0);
+        let replay = Playback::new(&recording, &PastMetrics::default(), "");
+        (replay.lanes.iter().filter(|lane| lane.gone_by.is_some()).count(), replay.last_words.len())
+    };
+    assert_eq!([&[3_164_001, 3_164_007][..], &[3_164_001], &[7]].map(read), [(2, 1), (1, 0), (0, 0)]);
+}
