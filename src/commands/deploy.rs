@@ -1,12 +1,13 @@
 //! `deploy`: releases a new version to all clones, and waits until that has ended. Any machine that scales the cluster continues if this
 //! one stops.
 
+mod kept_logs;
+
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use serde_json::{Value, json};
 
 use super::scale::{CONFIRMED, Preview, reporter};
-use crate::cluster::{Droplet, Image, Observation, last};
-use crate::logs::Severity;
+use crate::cluster::{Droplet, Image, Observation};
 use crate::observe::find_image;
 use crate::policy::{NotReleased, Refusal};
 use crate::program::Stream;
@@ -18,7 +19,7 @@ use crate::release::{Deployment, ReleaseProgress, Rollout, describe_end, unused_
 use crate::scaling::{Change, OperationKind, Plan, PlannedDroplets};
 use crate::setup::{SetupError, SnapshotTaker};
 use crate::text::capitalize;
-use crate::worker::{ReleaseEnd, ReleaseError, cancelled_by};
+use crate::worker::{ClusterController, ReleaseEnd, ReleaseError, cancelled_by};
 
 /// The arguments of `deploy`.
 #[derive(Debug, Clone, Default, Args)]
@@ -67,51 +68,23 @@ pub fn flags(matches: &ArgMatches) -> Result<DeployFlags, clap::Error> {
     matches.subcommand_matches("deploy").map_or(Ok(DeployFlags::default()), DeployFlags::from_arg_matches)
 }
 
-/// The errors that are printed of each failed clone.
-const MAX_ERROR_LINES: usize = 10;
-
 /// Runs the command.
 pub async fn run(args: &DeployArgs, flags: DeployFlags, session: &Session, console: Console) -> Result<Exit, Failure> {
     if flags.keep_logs {
         session.last_words.start_collecting();
     }
-    let result = Box::pin(release(args, flags, session, console)).await;
-    for words in session.last_words.take() {
-        let errors: Vec<&str> = words.lines().filter(|line| Severity::of_text(line) == Severity::Error).collect();
-        let lines = last(&errors, MAX_ERROR_LINES).iter().map(|line| format!("\n  {}", safe(line, console.style)));
-        console.warn(&(safe(&words.summary(), console.style) + &lines.collect::<String>()));
+    let mut command = DeployCommand { args, flags, session, console, signals: None };
+    let mut controller = session.scaling_controller();
+    let result = loop {
+        if let Some(result) = Box::pin(command.release(&mut controller)).await.transpose() {
+            break result;
+        }
+    };
+    if flags.keep_logs {
+        let has_removed_bad_clones = result == Ok(if args.undo { Exit::Done } else { Exit::Failed });
+        kept_logs::report(has_removed_bad_clones && !session.dry_run, session, console);
     }
     result
-}
-
-async fn release(args: &DeployArgs, flags: DeployFlags, session: &Session, console: Console) -> Result<Exit, Failure> {
-    let command = DeployCommand { args, flags, session, console };
-    let mut controller = session.scaling_controller();
-    let observation = controller.read_for_release().await?;
-    let deployment = command.read_request(&observation).await?;
-    let mut deployment = command.offer_retirement(deployment, &observation);
-    let base = &observation.require_base(session.spec()).map_err(Refusal::from)?.droplet;
-    let plan = match command.plan(&deployment, &observation) {
-        Err(Refusal::NotReleased(nothing @ NotReleased::InUse { .. })) => {
-            return command.report_nothing(&nothing, &deployment, &observation);
-        }
-        plan => plan?,
-    };
-    if !command.confirm(plan, &deployment)? {
-        return Ok(Exit::Done);
-    }
-    let mut signals = Signals::listen()?;
-    if deployment.lacks_snapshot() {
-        deployment.release.other.image = command.take_snapshot(base, &deployment.snapshot, &mut signals).await?.id;
-    }
-    let stop = async {
-        signals.receive().await;
-        console.note("Stopping");
-    };
-    let say = |text: &str| command.say(text);
-    let end = cancelled_by(stop, |stop| controller.release(&deployment, &say, reporter(console), stop)).await;
-    session.flush_journal(console);
-    command.conclude(end, &deployment)
 }
 
 struct DeployCommand<'a> {
@@ -119,9 +92,54 @@ struct DeployCommand<'a> {
     flags: DeployFlags,
     session: &'a Session,
     console: Console,
+    /// From the confirmation on.
+    signals: Option<Signals>,
 }
 
 impl DeployCommand<'_> {
+    /// Makes one release. Returns `None` if that was an interrupted one, and the renewal is still to come.
+    async fn release(&mut self, controller: &mut ClusterController) -> Result<Option<Exit>, Failure> {
+        let Self { session, console, .. } = *self;
+        let observation = controller.read_for_release().await?;
+        let mut deployment = self.offer_retirement(self.read_request(&observation).await?, &observation);
+        let base = &observation.require_base(session.spec()).map_err(Refusal::from)?.droplet;
+        let mut plan = match self.plan(&deployment, &observation) {
+            Err(Refusal::NotReleased(nothing @ NotReleased::InUse { .. })) => {
+                return self.report_nothing(&nothing, &deployment, &observation).map(Some);
+            }
+            plan => plan?,
+        };
+        let running = Rollout::running(&observation, session.spec(), session.policy());
+        let renews_later = self.flags.renew && running.is_some_and(|it| !it.is_renewal() && deployment.is_part_of(&it));
+        if renews_later {
+            plan.text.push_str(" Then renew all clones, since some of them are older than this command.");
+        }
+        if !self.confirm(plan, &deployment)? {
+            return Ok(Some(Exit::Done));
+        }
+        let mut signals = self.signals.take().map_or_else(Signals::listen, Ok)?;
+        if deployment.lacks_snapshot() {
+            deployment.release.other.image = self.take_snapshot(base, &deployment.snapshot, &mut signals).await?.id;
+        }
+        let stop = async {
+            signals.receive().await;
+            console.note("Stopping");
+        };
+        let say = |text: &str| tell(text, session, console);
+        let end = cancelled_by(stop, |stop| controller.release(&deployment, &say, reporter(console), stop)).await;
+        session.flush_journal(console);
+        self.signals = Some(signals);
+        match (&end.result, &end.observation) {
+            (Ok(()), Some(seen)) if renews_later => {
+                say(&capitalize(&describe_end(seen, session.spec())));
+                return Ok(None);
+            }
+            _ if renews_later => console.warn("no clone was renewed. Run the command again"),
+            _ => {}
+        }
+        self.conclude(end, &deployment).map(Some)
+    }
+
     /// Returns what the arguments ask for.
     async fn read_request(&self, observation: &Observation) -> Result<Deployment, Failure> {
         let (args, spec, size) = (self.args, self.session.spec(), self.args.size.as_deref());
@@ -155,18 +173,24 @@ impl DeployCommand<'_> {
 
     /// Asks in a terminal whether a clone should take the place of a base droplet with another version.
     fn offer_retirement(&self, deployment: Deployment, observation: &Observation) -> Deployment {
-        let Self { args, session, console, .. } = *self;
-        let may_ask = console.can_ask && !args.yes && !session.dry_run && !session.config.read_only;
+        let Self { session, console, .. } = *self;
+        let may_ask = console.can_ask && !self.is_confirmed() && !session.dry_run && !session.config.read_only;
         let policy = session.policy().in_force(observation);
-        let question = "The base droplet would go on serving another version. Let a clone take its place?";
+        let is_bad = deployment.leaves_rejected_base(observation, session.spec(), &policy);
+        let version = if is_bad { "the version that is taken back" } else { "another version" };
+        let question = &format!("The base droplet would go on serving {version}. Let a clone take its place?");
         let retiring = deployment.with_retirement(observation, session.spec(), &policy);
         retiring.filter(|_| may_ask && console.confirm(question).is_ok()).unwrap_or(deployment)
+    }
+
+    fn is_confirmed(&self) -> bool {
+        self.args.yes || self.signals.is_some()
     }
 
     /// Shows the plan and asks for confirmation. Returns false in a dry run.
     fn confirm(&self, plan: Plan, deployment: &Deployment) -> Result<bool, Failure> {
         let question = OperationKind::DEPLOY.questions[0];
-        self.preview(plan, deployment).confirm(self.args.yes, question, Stream::Out, self.session, self.console)
+        self.preview(plan, deployment).confirm(self.is_confirmed(), question, Stream::Out, self.session, self.console)
     }
 
     fn preview(&self, mut plan: Plan, deployment: &Deployment) -> Preview {
@@ -182,7 +206,8 @@ impl DeployCommand<'_> {
     }
 
     async fn take_snapshot(&self, base: &Droplet, name: &str, signals: &mut Signals) -> Result<Image, Failure> {
-        let say = |text: &str| self.say(text);
+        let Self { session, console, .. } = *self;
+        let say = |text: &str| tell(text, session, console);
         let cloud = self.session.cloud.strict();
         let taker = SnapshotTaker { cloud: &cloud, report: &say };
         let result = tokio::select! {
@@ -193,10 +218,6 @@ impl DeployCommand<'_> {
             SetupError::Cloud(error) if !error.is_transient() => error.into(),
             error => Failure::new(Exit::Failed, error.explain_for_release(name)),
         })
-    }
-
-    fn say(&self, text: &str) {
-        self.console.note(&safe(&self.session.command_flags.complete(text), self.console.style));
     }
 
     /// Shows how the release has ended, or where it was left.
@@ -271,19 +292,29 @@ impl DeployCommand<'_> {
             let (names, ids): (Vec<&str>, Vec<String>) =
                 unused.iter().map(|image| (&*image.name, image.id.to_string())).unzip();
             let (names, ids) = (names.join(", "), ids.join(" "));
-            self.say(&format!("This cluster no longer needs these snapshots: {names}. To delete them, run `doctl compute snapshot delete {ids}`"));
+            let advice = format!("To delete them, run `doctl compute snapshot delete {ids}`");
+            tell(
+                &format!("This cluster no longer needs these snapshots: {names}. {advice}"),
+                self.session,
+                self.console,
+            );
         }
         let progress = ReleaseProgress::new(observation, spec, &self.session.policy().in_force(observation));
         (document["success"], document["msg"]) = (json!(exit == Exit::Done), json!(text));
         (document["release"], document["progress"]) = (json!(observation.release), json!(progress));
-        let line = |text: &str| safe(text, self.console.style) + "\n";
+        let line = |text: &str| safe(&self.session.command_flags.complete(text), self.console.style) + "\n";
         self.console.show(|| document, || line(text) + &line(&progress.serving()))?;
         Ok(exit)
     }
 }
 
+fn tell(text: &str, session: &Session, console: Console) {
+    console.note(&safe(&session.command_flags.complete(text), console.style));
+}
+
 fn no_snapshot(name: &str, observation: &Observation) -> Failure {
-    let similar = crate::suggest::did_you_mean(name, observation.snapshots.iter().map(|image| image.name.as_str()));
+    let usable = observation.snapshots.iter().filter(|image| observation.rejection(image.id).is_none());
+    let similar = crate::suggest::did_you_mean(name, usable.map(|image| image.name.as_str()));
     let advice = if similar.is_empty() { ": `doctl compute snapshot list` shows all" } else { &similar };
     Failure::new(Exit::Usage, format!("there is no snapshot {name:?}{advice}"))
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use dropscale::simulator::Flaw;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::launcher;
@@ -84,8 +85,7 @@ fn after_the_service_is_killed_the_interface_names_the_program_and_shows_the_las
 #[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
 fn an_alert_names_the_program() {
     let fleet = with_a_runaway();
-    let alerts = fleet.path("alerts");
-    rustix::fs::mkfifoat(rustix::fs::CWD, &alerts, rustix::fs::Mode::RWXU).unwrap();
+    let alerts = fleet.pipe("alerts");
     fleet.write_program("notify", &format!(r#"echo "$DROPSCALE_MESSAGE" > {}"#, alerts.display()));
     let receiver = format!("[[notify]]\ncommand = '{}'\nevents = ['droplet_failing']", fleet.path("notify").display());
     fleet.write("config.toml", &format!("{}\n{receiver}", fs::read_to_string(fleet.path("config.toml")).unwrap()));
@@ -205,4 +205,26 @@ fn a_real_program_runs_away_on_a_clone_that_the_service_then_replaces() {
     pty.keys("e");
     pty.expect("ERROR out of memory");
     pty.expect("│ convert ");
+}
+
+#[test]
+#[cfg_attr(not(has_sshd), ignore = "needs Linux and sshd")]
+fn keep_logs_says_why_nothing_was_kept() {
+    let fleet = Fleet::start(1);
+    configure(&fleet, "[clusters.web]", "journal = false\n[clusters.web]\nclone.prepare = 'false'");
+    fleet.api.world.with(|world| world.add_snapshot("next", Flaw::None));
+    fleet.write(&format!("{LATER}/app.log"), "ERROR no database\n");
+    let (_, _, err) = fleet.run(&["deploy", "next", "--yes", "--keep-logs"]);
+    assert!(err.contains("cannot be kept: the journal is off\n  ERROR no database"), "{err}");
+
+    // While the command is frozen, the service rejects the version.
+    assert_eq!(fleet.run(&["pause", "10m"]).0, 0);
+    let mut deploy = fleet.spawn(&["deploy", "next", "--yes", "--keep-logs"]);
+    deploy.expect("Waiting for the pause");
+    let signal = |signal| kill_process(Pid::from_child(&deploy.child), signal).unwrap();
+    signal(Signal::STOP);
+    assert_eq!(fleet.run(&["resume"]).0, 0);
+    fleet.spawn(&["auto", "--watch", "--every", "1s"]).expect("Release finished");
+    signal(Signal::CONT);
+    deploy.expect("no log lines were kept");
 }

@@ -165,3 +165,16 @@ fn the_dry_run_has_its_plan_whether_or_not_there_is_something_to_do() {
     }
     assert!(api.is_unchanged());
 }
+
+#[test]
+fn a_renewal_follows_the_interrupted_release_that_it_finishes() {
+    let site = Site::new(1, "");
+    let mut deploy = site.start("deploy a --yes");
+    deploy.wait_for("health checks passed");
+    kill_process(Pid::from_child(&deploy.child), Signal::TERM).unwrap();
+    deploy.end();
+    let older = site.api.id("web002");
+    assert_eq!(site.run("deploy --renew --yes", 0).document["success"], true);
+    assert_eq!(site.versions(), ["a"]);
+    assert!(site.api.world.with(|world| world.droplet(older).is_err()));
+}
