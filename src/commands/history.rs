@@ -1,8 +1,10 @@
 //! `history`: shows past operations, from the journals of this machine, the scaling records, and DigitalOcean's list of recent actions.
 
+mod own;
 mod rows;
+mod workers;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -15,6 +17,8 @@ use serde_json::{Value, json};
 use shell_words::quote;
 use tokio::time::{sleep, timeout};
 
+use self::own::Identity;
+use self::workers::LaterDeletions;
 use super::find::find_start;
 use super::text::TextTable;
 use crate::cloud::digitalocean::{Client, ClientOptions};
@@ -27,7 +31,7 @@ use crate::observe::{ClusterObserver, MetricSelection};
 use crate::program::console::Console;
 use crate::program::exit::{Exit, Failure};
 use crate::program::options::{Global, OutputFormat};
-use crate::recording::{LastWords, RecordedEvent, RecordedPeriod, RecordingKey};
+use crate::recording::{LastWords, RecordedEvent, RecordedPeriod};
 use crate::release::PastRelease;
 use crate::sort::Sort;
 
@@ -59,8 +63,8 @@ const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
 struct CloudHistory {
     /// The id of the account, if the token may read it.
     account: Option<String>,
-    /// The names of the cluster's droplets.
-    droplets: HashMap<DropletId, String>,
+    /// The names of the cluster's droplets, if they could be read.
+    droplets: Option<HashMap<DropletId, String>>,
     actions: Vec<DropletAction>,
     scalings: Vec<ScalingRecord>,
     releases: Vec<PastRelease>,
@@ -108,56 +112,63 @@ pub async fn run(
         }
         Err(_) => CloudHistory::default(),
     };
-    if let Some(account) = &cloud.account {
-        // Clusters of different accounts can have the same name. Old records have no account.
-        records.retain(|record| record.account.as_ref().is_none_or(|other| other == account));
-    }
-    let recorded = config
-        .as_ref()
-        .ok()
-        .filter(|_| args.details)
-        .map(|config| read_recording(&folder, config, cloud.account.as_deref()));
-    let mut entries = merge(records, recorded.unwrap_or_default(), cloud);
-    if let Some(since) = &since {
-        let schedule = config.as_ref().map(|config| config.cluster().policy.schedule.clone()).unwrap_or_default();
-        let start = find_start(since, Timestamp::now(), &schedule, console)?;
-        entries.retain(|entry| entry.at() >= start);
-    }
+    let schedule = config.as_ref().map(|config| config.cluster().policy.schedule.clone()).unwrap_or_default();
+    let start = since.map(|since| find_start(&since, Timestamp::now(), &schedule, console)).transpose()?;
+    let mut identity = Identity::new(&cloud, &records, &folder, config.as_ref().ok());
+    let recorded = config.as_ref().ok().filter(|_| args.details);
+    let recorded =
+        recorded.map(|it| identity.read_recording(&folder, it, start.map_or(0, Timestamp::as_second), console));
+    let mut later_deletions = LaterDeletions::default();
+    let mut select = |mut records: Vec<Record>| {
+        records.retain(|it| is_wanted(it) && identity.may_show(it) && (args.details || !it.has_output()));
+        later_deletions.rename(&mut records);
+        records
+    };
+    let mut printer = HistoryPrinter {
+        table: TextTable::new(&["TIME", "WHAT", "DROPLET", "RESULT", "REASON", "BY"]).fitted("REASON", &["BY"]),
+        is_detailed: args.details || args.follow,
+        existing: cloud.droplets.as_ref().map(|droplets| droplets.keys().map(|id| id.0).collect()),
+        console,
+    };
+    let mut entries = merge(select(records), recorded.unwrap_or_default(), cloud);
+    entries.retain(|entry| Some(entry.at()) >= start);
     if entries.is_empty() && !args.follow && console.format == OutputFormat::Text {
         console.print("No history yet.\n")?;
         return Ok(Exit::Done);
     }
-    let is_detailed = args.details || args.follow;
-    let mut table = TextTable::new(&["TIME", "WHAT", "DROPLET", "RESULT", "REASON", "BY"]).fitted("REASON", &["BY"]);
-    print(&entries, args.limit, is_detailed, &mut table, console)?;
+    printer.print(&entries, args.limit)?;
     if !args.follow {
         return Ok(Exit::Done);
     }
     loop {
         sleep(FOLLOW_INTERVAL).await;
-        let records = tail.read().map_err(|error| cannot_read(&folder, &error))?;
-        let records = records.into_iter().filter(is_wanted);
-        let entries: Vec<HistoryEntry> = records.map(|record| HistoryEntry::Step(Box::new(record))).collect();
-        print(&entries, None, is_detailed, &mut table, console)?;
+        let records = select(tail.read().map_err(|error| cannot_read(&folder, &error))?);
+        printer.print(&records.into_iter().map(Box::new).map(HistoryEntry::Step).collect::<Vec<_>>(), None)?;
     }
 }
 
-/// Prints the last entries. Text continues the table that was printed before.
-fn print(
-    entries: &[HistoryEntry],
-    limit: Option<usize>,
+struct HistoryPrinter {
+    table: TextTable,
     is_detailed: bool,
-    table: &mut TextTable,
+    /// The cluster's droplets, if they are known.
+    existing: Option<BTreeSet<u64>>,
     console: Console,
-) -> Result<(), Failure> {
-    if console.format == OutputFormat::Json {
-        return last(entries, limit).iter().try_for_each(|entry| console.document_line(&entry.document()));
+}
+
+impl HistoryPrinter {
+    /// Prints the last entries. Text continues the table that was printed before.
+    fn print(&mut self, entries: &[HistoryEntry], limit: Option<usize>) -> Result<(), Failure> {
+        let (console, style) = (self.console, self.console.style);
+        if console.format == OutputFormat::Json {
+            return last(entries, limit).iter().try_for_each(|entry| console.document_line(&entry.document()));
+        }
+        let existing = self.existing.as_ref();
+        let rows = if self.is_detailed { rows::steps(entries, style) } else { rows::summary(entries, existing, style) };
+        for row in last(&rows, limit) {
+            self.table.row(row.clone());
+        }
+        console.print_next(&self.table.render_new(style))
     }
-    let rows = if is_detailed { rows::steps(entries, console.style) } else { rows::summary(entries, console.style) };
-    for row in last(&rows, limit) {
-        table.row(row.clone());
-    }
-    console.print_next(&table.render_new(console.style))
 }
 
 /// Returns the last items, at most `limit`.
@@ -192,19 +203,6 @@ fn read_service_journal(folder: &Path, config: Option<&Config>, console: Console
             Vec::new()
         }
     }
-}
-
-/// Reads this user's recording, and that of the service if it may be read.
-fn read_recording(folder: &Path, config: &Config, account: Option<&str>) -> RecordedPeriod {
-    let (mut recording, key) = (
-        RecordedPeriod::default(),
-        RecordingKey::new(&config.api_url.to_string(), &config.cluster().spec.name, account),
-    );
-    for folder in [folder, Path::new(SERVICE_FOLDER)] {
-        // The journal in the same folder has reported why it cannot be read.
-        let _ = recording.read(folder, key, [0, i64::MAX]);
-    }
-    recording
 }
 
 fn cannot_read(folder: &Path, error: &io::Error) -> Failure {
@@ -246,10 +244,8 @@ async fn read_cloud(
     }
     Ok(CloudHistory {
         account: account.ok().and_then(|account| account.id),
-        droplets: or_nothing(droplets, "no current droplets", console)
-            .into_iter()
-            .map(|droplet| (droplet.id, droplet.name))
-            .collect(),
+        droplets: or_nothing(droplets.map(Some), "no current droplets", console)
+            .map(|droplets| droplets.into_iter().map(|droplet| (droplet.id, droplet.name)).collect()),
         actions: or_nothing(actions, "no actions on droplets", console),
         scalings: ScalingRecord::parse_all(&spec.clone_prefix, tags.iter().map(|tag| tag.name.as_str())),
         releases: or_nothing(releases, "no releases", console),
@@ -269,7 +265,7 @@ fn or_nothing<T: Default>(part: Result<T, Failure>, shown: &str, console: Consol
 
 /// Merges records and the actions on the cluster's droplets, oldest first.
 fn merge(records: Vec<Record>, recording: RecordedPeriod, cloud: CloudHistory) -> Vec<HistoryEntry> {
-    let mut names = cloud.droplets;
+    let mut names = cloud.droplets.unwrap_or_default();
     // The journal also knows droplets that were deleted.
     names.extend(records.iter().filter_map(|r| Some((DropletId(r.droplet?), r.droplet_name.clone()?))));
     names.extend(recording.droplets.values().map(|droplet| (DropletId(droplet.id), droplet.name.clone())));

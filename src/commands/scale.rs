@@ -213,11 +213,10 @@ pub async fn execute(
     session: &Session,
     console: Console,
 ) -> Result<Exit, Failure> {
-    let order = Order::requested(intent.as_planned(plan));
+    let shortfall = plan.limit.as_ref().map(|limit| limit.explain(&evaluation.observation));
+    let order = Order { shortfall: shortfall.clone(), ..Order::requested(intent.as_planned(plan)) };
     let mut state = Operator::new(controller, session, console)?.scale(order, evaluation).await?;
-    if let (Some(Outcome::Done(done)), Some(limit)) = (&state.outcome, &plan.limit) {
-        state.outcome = Some(Outcome::Refused(format!("{done}; {}", limit.explain(&evaluation.observation))));
-    }
+    state.outcome = state.outcome.map(|outcome| outcome.short_of(shortfall.as_deref()));
     console.show(|| json::operation(&state), || session.command_flags.complete(&result(&state, console.style)))?;
     Ok(exit_code(&state))
 }

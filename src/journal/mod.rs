@@ -13,16 +13,19 @@ mod steps;
 mod writer;
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
 pub use author::Author;
 pub use reader::{Contents, Tail, read};
+use record::OUTPUT_PHASE;
 pub use record::{Record, RecordKind};
 use steps::Steps;
 pub use writer::JournalWriter;
 
 use crate::cloud::{RecentRequests, ServerClock};
 use crate::cluster::{Droplet, DropletId, Nonce};
+use crate::hang::{FILE_LIMIT, unless_hanging};
 use crate::scaling::{Operation, OperationState, Order, OutputRecorder, Reporter};
 
 /// The state folder of the systemd unit.
@@ -57,6 +60,15 @@ impl Journal {
         contents.map_or_else(BTreeSet::new, |contents| legacy::clones(&contents.records))
     }
 
+    /// Like [`Self::clones_of_first_release`], but fails if the file hangs.
+    pub(crate) async fn try_clones_of_first_release(&self) -> io::Result<BTreeSet<DropletId>> {
+        if self.writer.is_none() {
+            return Ok(BTreeSet::new());
+        }
+        let journal = self.clone();
+        unless_hanging("the journal".to_owned(), FILE_LIMIT, move || journal.clones_of_first_release()).await
+    }
+
     /// Records that a clone of version `2f7c62e` was adopted.
     pub fn adopted(&self, droplet: &Droplet, nonce: &Nonce) {
         if let Some(writer) = &self.writer {
@@ -78,7 +90,7 @@ impl Journal {
         Some(Arc::new(move |state, clone, output| {
             let note =
                 Record::from_operation(&cluster, state, std::slice::from_ref(clone), clock.now(), RecordKind::Note);
-            let (phase, text) = (Some("prepare".to_owned()), Some(output.to_owned()));
+            let (phase, text) = (Some(OUTPUT_PHASE.to_owned()), Some(output.to_owned()));
             writer.write(Record { account: account.clone(), phase, text, ..note });
         }))
     }
@@ -95,10 +107,15 @@ impl Journal {
             );
             writer.write(Record { account: account.clone(), ..record });
         }
-        let steps = Mutex::new(Steps::default());
+        let (steps, shortfall) = (Mutex::new(Steps::default()), order.shortfall.clone());
         Arc::new(move |state: &OperationState| {
             let mut steps = steps.lock().unwrap_or_else(PoisonError::into_inner);
             for record in steps.new_records(&cluster, state, clock.now(), &recent) {
+                let outcome = state.outcome.as_ref().filter(|_| record.event == RecordKind::Ended);
+                let record = match outcome {
+                    Some(outcome) => record.outcome(&outcome.clone().short_of(shortfall.as_deref())),
+                    None => record,
+                };
                 writer.write(Record { account: account.clone(), ..record });
             }
             report(state);

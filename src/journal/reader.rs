@@ -10,6 +10,9 @@ use crate::sort::Sort;
 /// The start of each line.
 const LINE_START: &str = "{\"journal\":";
 
+/// Files are rotated long before this length, so the rest is damage.
+const MAX_READ_BYTES: u64 = 16 << 20;
+
 /// The contents of a journal.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Contents {
@@ -23,8 +26,9 @@ pub struct Contents {
 pub fn read(folder: &Path) -> io::Result<Contents> {
     let mut contents = Contents::default();
     for path in file::all(&file::path(folder)) {
-        match fs::read(&path) {
-            Ok(bytes) => contents.add(&String::from_utf8_lossy(&bytes)),
+        let mut bytes = Vec::new();
+        match File::open(&path).and_then(|file| file.take(MAX_READ_BYTES).read_to_end(&mut bytes)) {
+            Ok(_) => contents.add(&String::from_utf8_lossy(&bytes)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),
         }
@@ -60,7 +64,7 @@ impl Tail {
         }
         file.seek(SeekFrom::Start(self.position))?;
         let mut bytes = Vec::new();
-        file.read_to_end(&mut bytes)?;
+        file.take(MAX_READ_BYTES).read_to_end(&mut bytes)?;
         // The last line may not be complete yet.
         bytes.truncate(bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1));
         self.position += bytes.len() as u64;

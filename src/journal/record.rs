@@ -12,6 +12,9 @@ use crate::scaling::{CloneProgress, OperationKind, OperationState, Outcome};
 /// The version of the format, which is the first field of each line.
 const VERSION: u32 = 1;
 
+/// The phase of the notes that have the output of `clone.prepare`.
+pub(super) const OUTPUT_PHASE: &str = "prepare";
+
 /// The kinds of records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -104,6 +107,11 @@ impl Record {
             decision: None,
             requests: Vec::new(),
         }
+    }
+
+    /// Returns true if its text is the output of a hook, which can contain secrets.
+    pub(crate) fn has_output(&self) -> bool {
+        self.event == RecordKind::Note && self.phase.as_deref() == Some(OUTPUT_PHASE)
     }
 
     /// A decision that leads to an operation of this kind.

@@ -81,7 +81,12 @@ pub(crate) fn due_order(decision: &Arc<Decision>, situation: Situation<'_>) -> O
         Some(up @ Change::Up(_)) if can_scale_up(situation) => up.into(),
         change => release_order(decision, situation).map(|order| order.intent).or(change.map(Into::into))?,
     };
-    Some(Order { intent, decision: Some(Arc::clone(decision)), why: Some(decision.why_in(observation)) })
+    Some(Order {
+        intent,
+        decision: Some(Arc::clone(decision)),
+        why: Some(decision.why_in(observation)),
+        shortfall: None,
+    })
 }
 
 /// Returns the next step of the running release. Old droplets stay while more are about to be added.

@@ -13,7 +13,7 @@ pub(super) fn recovery(observation: &Observation, decision: Option<&Arc<Decision
     let is_idle = |clone: &Member| clone.stage() == Stage::Leaving && clone.droplet.finishing().is_some();
     let are_idle = observation.unfinished().all(is_idle);
     let intent = if are_idle { Intent::RemoveIdle } else { Change::Recover.into() };
-    has_unfinished(observation).then(|| Order { intent, decision: decision.cloned(), why: None })
+    has_unfinished(observation).then(|| Order { intent, decision: decision.cloned(), why: None, shortfall: None })
 }
 
 /// Like [`recovery`], before another operation that a person has asked for.

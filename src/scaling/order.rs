@@ -85,12 +85,14 @@ pub struct Order {
     pub decision: Option<Arc<Decision>>,
     /// The reason of that decision, with the droplets that are its cause.
     pub(crate) why: Option<String>,
+    /// The limit that allows only this part of what a person has asked for.
+    pub(crate) shortfall: Option<String>,
 }
 
 impl Order {
     /// An operation that a person has confirmed. The cooldown and a pause were only warnings.
     pub fn requested(intent: impl Into<Intent>) -> Self {
-        Self { intent: intent.into(), decision: None, why: None }
+        Self { intent: intent.into(), decision: None, why: None, shortfall: None }
     }
 
     pub(crate) fn is_requested(&self) -> bool {
@@ -132,6 +134,6 @@ impl From<Change> for Intent {
 
 impl From<Operation> for Order {
     fn from(Operation { change, decision }: Operation) -> Self {
-        Self { intent: change.into(), decision, why: None }
+        Self { intent: change.into(), decision, why: None, shortfall: None }
     }
 }

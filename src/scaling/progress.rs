@@ -132,6 +132,14 @@ pub enum Outcome {
 }
 
 impl Outcome {
+    /// Turns a success into a refusal if a limit has allowed only a part of the request.
+    pub(crate) fn short_of(self, limit: Option<&str>) -> Self {
+        match (self, limit) {
+            (Self::Done(done), Some(limit)) => Self::Refused(format!("{done}; {limit}")),
+            (outcome, _) => outcome,
+        }
+    }
+
     /// The text.
     #[must_use]
     pub fn text(&self) -> &str {

@@ -34,7 +34,7 @@ pub(super) async fn adopt_former_clones(
     if guests.is_empty() {
         return Upgrade::Complete { has_adopted: false };
     }
-    let ours = journal.clones_of_first_release();
+    let Ok(ours) = journal.try_clones_of_first_release().await else { return Upgrade::Delayed };
     let clones: Vec<&Droplet> = guests.into_iter().filter(|droplet| ours.contains(&droplet.id)).collect();
     if clones.is_empty() {
         return Upgrade::Complete { has_adopted: false };

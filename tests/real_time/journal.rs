@@ -1,12 +1,14 @@
 //! The journal, `history` and `doctor`: the program with the simulated API.
 
 use std::fs;
+use std::hash::Hasher;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
 use crate::launcher;
+use crate::rewritten_api::{items, rewritten};
 use crate::simulated_api::Api;
 
 const TOKEN: &str = "dop_v1_0123456789abcdef";
@@ -203,4 +205,49 @@ fn the_doctor_finishes_an_unfinished_operation_and_shows_its_cost() {
     let report: Value = serde_json::from_str(&out).unwrap();
     assert_eq!((code, &report["operation"]["kind"]), (0, &"recover".into()), "{out}{err}");
     assert_eq!(desk.ask(&["doctor"]).0, 0, "everything is fine");
+}
+
+#[test]
+fn history_does_not_list_a_scale_that_stopped_short_as_done() {
+    let desk = Desk::new(Api::new(2, 0.25));
+    desk.api.tag("web001", "dropscale:protect");
+    assert_eq!(desk.ask(&["scale", "1", "--yes"]).0, 3);
+    let ends: Vec<Value> = lines(&desk.ask(&["history"]).1).into_iter().filter(|it| it["event"] == "ended").collect();
+    assert!(matches!(&ends[..], [end] if end["outcome"] == "refused"), "{ends:?}");
+}
+
+#[test]
+fn only_its_own_team_gets_the_log_lines_that_1e8ab29_has_kept() {
+    let desk = Desk::new(Api::new(0, 0.25));
+    let other_team = rewritten(&desk.api, |_, body| {
+        if body["account"].is_object() {
+            body["account"]["team"]["uuid"] = "another".into();
+        }
+        // IDs are unique among all accounts.
+        for (list, field) in [("droplets", "id"), ("actions", "resource_id")] {
+            for item in items(body, list) {
+                item[field] = 1.into();
+            }
+        }
+    });
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/1e8ab29/state");
+    let recording = desk.state().join("dropscale/recording/v1");
+    fs::create_dir_all(&recording).unwrap();
+    fs::copy(released.join("journal.jsonl"), desk.journal()).unwrap();
+    for (api, is_own) in [(&desk.api.url, true), (&other_team.address, false)] {
+        // The names of the files have a hash of the API's address.
+        let mut hasher = fnv::FnvHasher::default();
+        hasher.write(format!("{api} web").as_bytes());
+        for file in fs::read_dir(released.join("recording/v1")).unwrap().map(Result::unwrap) {
+            let name = file.file_name().into_string().unwrap();
+            let name = name.replace("e8ae1c289de888c1", &format!("{:016x}", hasher.finish()));
+            fs::copy(file.path(), recording.join(name)).unwrap();
+        }
+        let (code, out, err) = desk.run(api, &["history", "--details"]);
+        assert_eq!((code, err.as_str()), (0, ""));
+        let shown = ["ERROR no database", "no such tag", "web001 left the cluster"].map(|text| out.contains(text));
+        assert_eq!(shown, [is_own; 3], "{out}");
+        let from_journal = lines(&out).iter().filter(|line| line["source"] == "journal").count();
+        assert_eq!(from_journal, if is_own { 31 } else { 0 });
+    }
 }

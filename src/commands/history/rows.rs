@@ -1,12 +1,13 @@
 //! The rows of the table that `history` prints.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
 use serde_json::json;
 
 use super::HistoryEntry;
+use super::workers::is_phase;
 use crate::cloud::{ActionStatus, DropletAction};
 use crate::cluster::{DropletId, ScalingRecord, elapsed, format_duration};
 use crate::commands::text::{Cell, plain};
@@ -22,6 +23,8 @@ struct RecordedOperation<'a> {
     last: &'a Record,
     /// The last phase of each droplet.
     phases: BTreeMap<u64, &'a str>,
+    /// The droplets whose deletion it has requested.
+    deleted: BTreeSet<u64>,
     /// The end of its last part.
     ended_at: Timestamp,
     /// How many workers it has left to finish their jobs, as far as the journal knows.
@@ -29,11 +32,15 @@ struct RecordedOperation<'a> {
 }
 
 impl RecordedOperation<'_> {
-    /// Returns the droplets that a successful scale-down has left to finish their jobs, and those that it has deleted.
-    fn removals(&self) -> (Vec<u64>, Vec<u64>) {
+    /// Returns the droplets that a scale-down has left to finish their jobs.
+    fn left_to_drain(&self) -> Vec<u64> {
         let kind = self.last.kind.as_deref().and_then(OperationKind::find);
-        let is_removal = kind == Some(OperationKind::DOWN) && self.last.outcome.as_deref() == Some("done");
-        self.phases.keys().filter(|_| is_removal).partition(|id| json!(Phase::Mark) == self.phases[id])
+        let is_removal = kind == Some(OperationKind::DOWN) && self.last.event == RecordKind::Ended;
+        self.phases.keys().copied().filter(|id| is_removal && json!(Phase::Mark) == self.phases[id]).collect()
+    }
+
+    fn is_done(&self) -> bool {
+        self.last.outcome.as_deref() == Some("done")
     }
 }
 
@@ -47,41 +54,47 @@ fn operations(entries: &[HistoryEntry]) -> Vec<RecordedOperation<'_>> {
             first: record,
             last: record,
             phases: BTreeMap::new(),
+            deleted: BTreeSet::new(),
             ended_at: record.at,
             draining: 0,
         };
         let operation = operations.entry(id).or_insert(new);
         (operation.last, operation.ended_at) = (record, record.at);
         operation.phases.extend(record.droplet.zip(record.phase.as_deref()));
+        operation.deleted.extend(record.droplet.filter(|_| is_phase(record, Phase::Delete)));
     }
     let mut operations: Vec<RecordedOperation> = operations.into_values().collect();
     operations.stable_sort_by_key(|operation| operation.first.at);
     operations
 }
 
-/// Joins the deletion of workers after their last jobs to the scale-down that started it.
-fn join_removals(operations: Vec<RecordedOperation<'_>>) -> Vec<RecordedOperation<'_>> {
+/// Joins the deletion of workers after their last jobs to the scale-down that started it. Another machine may have deleted them.
+fn join_removals<'a>(
+    operations: Vec<RecordedOperation<'a>>,
+    existing: Option<&BTreeSet<u64>>,
+) -> Vec<RecordedOperation<'a>> {
     let (mut joined, mut started_by) = (Vec::<RecordedOperation>::new(), BTreeMap::<u64, usize>::new());
     for operation in operations {
-        let (draining, deleted) = operation.removals();
-        let starts: Vec<usize> = deleted.iter().filter_map(|id| started_by.remove(id)).collect();
-        for start in &starts {
-            joined[*start].draining -= 1;
+        let is_recovery = operation.last.kind.as_deref() == Some(OperationKind::RECOVER.key);
+        let deleted = operation.deleted.iter().filter(|_| operation.is_done());
+        let starts: Vec<usize> = deleted.filter_map(|id| started_by.remove(id)).collect();
+        for start in starts.iter().filter(|_| is_recovery) {
             joined[*start].ended_at = operation.ended_at;
         }
-        if starts.is_empty() || starts.len() < operation.phases.len() {
-            for id in &draining {
-                started_by.entry(*id).or_insert(joined.len());
-            }
-            joined.push(RecordedOperation { draining: draining.len(), ..operation });
+        if !is_recovery || starts.is_empty() || starts.len() < operation.phases.len() {
+            started_by.extend(operation.left_to_drain().into_iter().map(|id| (id, joined.len())));
+            joined.push(operation);
         }
+    }
+    for (_, start) in started_by.iter().filter(|(id, _)| existing.is_none_or(|existing| existing.contains(id))) {
+        joined[*start].draining += 1;
     }
     joined
 }
 
-/// One row per operation, and per action that does not belong to one.
-pub fn summary(entries: &[HistoryEntry], style: Style) -> Vec<Vec<Cell>> {
-    let operations = join_removals(operations(entries));
+/// One row per operation, and per action that does not belong to one. `existing` are the cluster's droplets, if they are known.
+pub fn summary(entries: &[HistoryEntry], existing: Option<&BTreeSet<u64>>, style: Style) -> Vec<Vec<Cell>> {
+    let operations = join_removals(operations(entries), existing);
     let is_part = |action: &DropletAction| {
         let is_part = |operation: &RecordedOperation| {
             let is_about = |droplet: DropletId| operation.phases.contains_key(&droplet.0);
@@ -146,7 +159,7 @@ fn operation_row(operation: &RecordedOperation, style: Style) -> Vec<Cell> {
     if last.event != RecordKind::Ended {
         let phase = last.phase.as_deref().unwrap_or("unknown phase");
         row[3] = (safe(&format!("unfinished: {phase}"), style), Some(Ink::Warning));
-    } else if draining > 0 {
+    } else if draining > 0 && operation.is_done() {
         row[3] = plain("left to drain");
     }
     row
@@ -192,7 +205,7 @@ fn scaling_row(entry: &ScalingRecord, style: Style) -> Vec<Cell> {
 }
 
 fn release_row(release: &PastRelease, style: Style) -> Vec<Cell> {
-    let PastRelease { record, snapshot, result } = release;
+    let (PastRelease { record, snapshot, .. }, result) = (release, release.outcome());
     let cells = [record.kind.word(), "", &format!("{snapshot}: {result}"), &release.reason(), &record.host];
     [time(record.at)].into_iter().chain(cells.map(|text| plain(safe(text, style)))).collect()
 }

@@ -218,6 +218,19 @@ fn status_names_what_is_missing_and_history_lists_a_quick_removal_once() {
     let history = String::from_utf8(history).unwrap();
     assert_eq!(history.matches("  down ").count(), 1, "{history}");
     assert!(history.contains("done after") && !history.contains("recover"), "{history}");
+
+    let documents = program(home.path(), &api, &["history"]).output().unwrap().stdout;
+    let documents = serde_json::Deserializer::from_slice(&documents).into_iter::<Value>().map(Result::unwrap);
+    let ends: Vec<Value> = documents.filter(|it| it["event"] == "ended").map(|it| it["kind"].clone()).collect();
+    assert_eq!(ends, ["down", "recover"]);
+    // That is how `4f3f7fc` has recorded it. Without the cloud, only the journal can tell.
+    let journal = launcher::state_folder(home.path()).join("journal.jsonl");
+    let old = r#""kind":"recover","reason":"an earlier operation is unfinished""#;
+    let text = fs::read_to_string(&journal).unwrap().replace(r#""kind":"down","reason":"no jobs are left""#, old);
+    fs::write(&journal, &text).unwrap();
+    let history = program(home.path(), &api, &["history", "-o", "text"]).env_remove("API_TOKEN").output().unwrap();
+    let history = String::from_utf8(history.stdout).unwrap();
+    assert!(text.contains(old) && history.contains("done after") && !history.contains("left to drain"), "{history}");
 }
 
 #[test]

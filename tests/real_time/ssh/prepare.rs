@@ -23,7 +23,8 @@ fn its_output_is_only_in_the_journal() {
     let expected = "web001 could not be prepared: install-release over SSH failed (exit code 4)";
     assert!(code == 1 && out.contains(expected) && out.contains("history --details"), "{out}{err}");
     assert_eq!(fleet.api.droplets(), ["base"]);
-    let all = [out, err, fleet.run(&["history"]).1, fleet.run(&["status"]).1].concat();
+    let all = [out, err, fleet.run(&["history"]).1, fleet.run(&["history", "-o", "json"]).1, fleet.run(&["status"]).1]
+        .concat();
     assert!(!all.contains("hunter2") && !all.contains("no such tag"), "{all}");
     let details = fleet.run(&["history", "--details"]).1;
     assert!(details.contains("prepare: with hunter2[2J") && details.contains("prepare: no such tag"), "{details}");
