@@ -88,6 +88,7 @@ fn the_maximum_is_respected_and_named_as_the_cause() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_forecast_learns_from_earlier_traffic() {
     let office_hours = |hour: f64| Some(if (9.0..17.0).contains(&(hour % 24.0)) { 900.0 } else { 150.0 });
     let all = samples(small_or_full(15 * 24 + 10, 17 * 24), office_hours);
@@ -102,6 +103,7 @@ fn a_forecast_learns_from_earlier_traffic() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_day_of_steady_traffic_with_noise_has_at_most_three_changes() {
     let random = std::cell::RefCell::new(fastrand::Rng::with_seed(7));
     // The sum of twelve uniform numbers is nearly normal.

@@ -203,6 +203,7 @@ async fn the_estimate_also_says_nothing_or_why_there_is_none() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_group_has_the_usual_pages_and_no_way_to_change_anything() {
     let mut visit = Visit::start(account(), (120, 36));
     visit.until(has_metrics).await;

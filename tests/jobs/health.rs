@@ -78,6 +78,7 @@ async fn after_a_new_clone_has_failed_like_the_others_only_a_known_metric_adds_m
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn failing_workers_are_made_up_for_again_once_the_check_has_passed() {
     let bench = workers(1, BACKLOG);
     let mut controller = bench.controller();

@@ -40,7 +40,7 @@ fn run(api: &Api, cluster: &str, arguments: &[&str]) -> Output {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("config.toml");
     let names = "tag = 'web'\nbase_droplet = 'web-base'\nsnapshot = 'web-snapshot'\nclone_prefix = 'web'\n\
-                 load_balancer = 'web-lb'\nclone.ssh_keys = ['289794']\ntiming = { lock_settle = '10ms', step_poll = '20ms', drain = '0s' }\n";
+                 load_balancer = 'web-lb'\nclone.ssh_keys = ['289794']\ntiming = { lock_settle = '10ms', step_poll = '100ms', drain = '0s' }\n";
     let changed: Vec<&str> = cluster.lines().filter_map(|line| line.split_once(" = ")).map(|(key, _)| key).collect();
     let is_kept = |line: &&str| !changed.iter().any(|key| line.starts_with(&format!("{key} ")));
     let names: Vec<&str> = names.lines().filter(is_kept).collect();
@@ -71,6 +71,7 @@ fn assert_only(api: &Api, cluster: &str, code: i32, problem: &str, solution: &st
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn nothing_is_reported_in_a_sound_cluster_before_during_and_after_scaling() {
     let by_tag = "load_balancer = { tag = 'web' }\nconsistency = { list_lag = '2s' }";
     std::thread::scope(|scope| {
@@ -85,7 +86,7 @@ fn nothing_is_reported_in_a_sound_cluster_before_during_and_after_scaling() {
 fn scale_while_checking(settings: &str) {
     let api = &Api::of(&scenario(settings));
     // Clones drain for longer than lists are late, as they do by default.
-    let cluster = &format!("{SOUND}\ntiming = {{ lock_settle = '10ms', step_poll = '20ms', drain = '3s' }}");
+    let cluster = &format!("{SOUND}\ntiming = {{ lock_settle = '10ms', step_poll = '100ms', drain = '3s' }}");
     let assert_sound = |when: &str| assert_eq!(doctor(api, cluster), (0, Vec::new()), "{when}: {settings}");
     assert_sound("before");
     for command in ["up", "down"] {

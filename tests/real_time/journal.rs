@@ -21,7 +21,7 @@ struct Desk {
 impl Desk {
     fn new(api: Api) -> Self {
         let home = tempfile::tempdir().unwrap();
-        let timing = "lock_settle = '10ms'\nstep_poll = '20ms'\nboot = '2s'\ndrain = 0\nhealth = '5s'\n";
+        let timing = "lock_settle = '10ms'\nstep_poll = '100ms'\nboot = '2s'\ndrain = 0\nhealth = '5s'\n";
         let cluster =
             "tag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
         let text = format!("[clusters.web]\n{cluster}[clusters.web.timing]\n{timing}");

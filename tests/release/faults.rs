@@ -192,6 +192,7 @@ async fn two_machines_are_killed(step: usize) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_machine_that_continues_a_release_can_be_killed_too() {
     two_machines_are_killed(9).await;
 }

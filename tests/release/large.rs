@@ -79,6 +79,7 @@ async fn release_beside_the_service(clones: u32, lag_s: u32) -> String {
 
 /// `DROPSCALE_TEST_CASES=all cargo test -- --include-ignored --nocapture fits_the_request_limits`
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_fits_the_request_limits_while_scaling_goes_on() {
     println!("| clones | lag | time | requests | busiest minute | busiest hour |");
     for clones in sample(2, [10, 100]) {
@@ -111,6 +112,7 @@ async fn release_new_snapshot(bench: &Bench) -> (Handle, Screen) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn the_interface_takes_a_snapshot_while_it_goes_on_scaling_and_then_releases_it() {
     let bench = cluster(1, "snapshot.time = '10m'");
     let (handle, _) = release_new_snapshot(&bench).await;
@@ -121,6 +123,7 @@ async fn the_interface_takes_a_snapshot_while_it_goes_on_scaling_and_then_releas
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_release_that_waits_for_its_snapshot_ends_with_a_word_if_it_is_taken_back_or_the_configuration_changes() {
     for is_taken_back in [true, false] {
         let bench = cluster(1, "snapshot.time = '10m'");

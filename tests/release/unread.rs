@@ -131,6 +131,7 @@ async fn health_or_error_counts_that_cannot_be_read_block_the_release_until_it_i
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_blocked_release_goes_on_when_the_metrics_can_be_read_again() {
     for (series, status) in sample(3, [(HEALTH, 400), (COUNTS, 400), (HEALTH, 503)]) {
         let bench = cluster(2, "");

@@ -429,6 +429,7 @@ async fn a_droplet_that_4f3f7fc_has_put_back_and_then_detached_stays_out() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn those_who_watch_see_the_droplet_healthy_as_soon_as_the_reboot_has_ended() {
     for delay in (0..10).map(Duration::from_secs) {
         let bench = cluster(1, "boot.ready_after = '40s'");

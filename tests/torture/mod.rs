@@ -58,6 +58,7 @@ fn try_seeds(first: u64, count: u64) {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_seed_tells_everything_that_happens() {
     for seed in sample(3, [2, 1, 3]) {
         let once = run::start(seed, false).unwrap();

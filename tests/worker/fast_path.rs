@@ -116,6 +116,7 @@ async fn it_doubles_once_and_the_old_samples_of_the_api_do_not_undo_that() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn without_a_cooldown_it_still_measures_the_new_droplets_first() {
     for step_s in sample(4, 3..10) {
         let settings = format!(

@@ -102,6 +102,7 @@ async fn a_thousand_droplets_are_evaluated_at_least_every_minute() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn a_forecast_for_a_thousand_droplets_is_there_within_half_a_minute_and_then_every_minute() {
     let account = Account::new(1000);
     let spec = Arc::new(account.world.with(|world| world.scenario().cluster_spec()));
@@ -125,6 +126,7 @@ async fn a_forecast_for_a_thousand_droplets_is_there_within_half_a_minute_and_th
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn another_program_may_use_half_of_the_request_limit() {
     Account::new(1000).watch_beside_other_program(MINUTE * small_or_full(4, 70)).await;
 }

@@ -293,6 +293,7 @@ async fn an_outage_keeps_the_last_data_and_is_reported_once() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow: .ci/run runs it"]
 async fn an_hour_with_a_tenth_of_the_responses_failing_is_a_few_lines_in_the_log() {
     let mut stage = Stage::new(true);
     stage.until("refreshed", |c| c.observation.is_some()).await;

@@ -93,7 +93,7 @@ fn never_boots() -> Scenario {
 pub fn quick_config(home: &Path, boot: &str) -> String {
     let path = home.join("config.toml");
     let timing =
-        format!("poll = '1s'\nlock_settle = '10ms'\nstep_poll = '20ms'\nboot = '{boot}'\ndrain = 0\nhealth = '5s'\n");
+        format!("poll = '1s'\nlock_settle = '10ms'\nstep_poll = '100ms'\nboot = '{boot}'\ndrain = 0\nhealth = '5s'\n");
     let cluster = "tag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\nload_balancer = 'lb'\n";
     std::fs::write(&path, format!("[clusters.web]\n{cluster}[clusters.web.timing]\n{timing}")).unwrap();
     path.to_str().unwrap().to_owned()

@@ -16,7 +16,7 @@ use super::configuration;
 use crate::launcher;
 use crate::simulated_api::{Api, scenario};
 
-pub const QUICK: &str = "timing = { poll = '1s', metrics_step = '1s', lock_settle = '10ms', step_poll = '50ms' }";
+pub const QUICK: &str = "timing = { poll = '1s', metrics_step = '1s', lock_settle = '10ms', step_poll = '100ms' }";
 
 /// The program with the configuration in this folder.
 pub fn program(home: &Path, api: &Api, arguments: &[&str]) -> Command {

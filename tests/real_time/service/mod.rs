@@ -31,7 +31,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 fn cluster(name: &str, tag: &str) -> String {
     format!(
         "[clusters.{name}]\ntag = '{tag}'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = '{name}'\n\
-         load_balancer = 'lb'\n[clusters.{name}.timing]\nlock_settle = '10ms'\nstep_poll = '20ms'\nboot = '60s'\n\
+         load_balancer = 'lb'\n[clusters.{name}.timing]\nlock_settle = '10ms'\nstep_poll = '100ms'\nboot = '60s'\n\
          drain = 0\nhealth = '60s'\nmetrics_step = '1s'\nmetrics_window = '4s'\n"
     )
 }

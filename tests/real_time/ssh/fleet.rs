@@ -86,7 +86,7 @@ impl Fleet {
         fleet.write_program("ssh", &format!("exec /usr/bin/ssh -F {root}/ssh_config \"$@\""));
         let user = Self::user();
         let timing =
-            "poll = '1s', lock_settle = '10ms', step_poll = '50ms', metrics_step = '1s', metrics_window = '4s'";
+            "poll = '1s', lock_settle = '10ms', step_poll = '100ms', metrics_step = '1s', metrics_window = '4s'";
         let config =
             format!("ssh_user = '{user}'\n[clusters.web]\nmax = 30\nlogs.files = ['~/*.log']\ntiming = {{ {timing} }}");
         fleet.write("config.toml", &config);

@@ -180,6 +180,7 @@ fn a_click_opens_a_confirmation_and_another_one_confirms_it() {
 }
 
 #[test]
+#[ignore = "slow: .ci/run runs it"]
 fn a_click_on_a_paused_display_selects_a_row() {
     let journal = journal();
     // A changing recommendation would add a warning to the confirmation, and move its buttons.
