@@ -9,6 +9,9 @@ use super::HookError;
 /// A fault has lasted if an attempt fails that starts this long after the first one has failed.
 const PASSING_FAULT: Duration = Duration::from_secs(120);
 
+/// Two separate faults can meet two checks that are minutes apart. The first of those makes two attempts.
+const MIN_ATTEMPTS: u32 = 4;
+
 /// It has also lasted after this time, in which other hooks may have made all attempts. No pause between logins is that long.
 const LONGEST_DOUBT: Duration = Duration::from_secs(900);
 
@@ -33,7 +36,11 @@ impl Contact {
                 let lost_for = started_at.saturating_duration_since(*self.lost_at.get_or_insert_with(Instant::now));
                 let was_made = !matches!(error, HookError::LoginPaused(_));
                 self.failed_attempts += u32::from(was_made);
-                self.has_lasted |= lost_for >= if was_made { PASSING_FAULT } else { LONGEST_DOUBT };
+                self.has_lasted |= if was_made {
+                    lost_for >= PASSING_FAULT && self.failed_attempts >= MIN_ATTEMPTS
+                } else {
+                    lost_for >= LONGEST_DOUBT
+                };
             }
             _ => *self = Self::default(),
         }
@@ -48,5 +55,20 @@ impl Contact {
     /// Returns for how long the droplet could not be reached, once that is known to be no passing fault.
     pub fn lasting_fault(&self) -> Option<Duration> {
         self.lost_at.filter(|_| self.has_lasted).map(|at| at.elapsed())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn two_checks_that_are_minutes_apart_prove_no_lasting_fault() {
+        let mut contact = Contact::default();
+        for (pause_s, has_lasted) in [(0, false), (0, false), (280, false), (30, true)] {
+            tokio::time::sleep(Duration::from_secs(pause_s)).await;
+            let _ = contact.attempt(async { Err::<(), _>(HookError::ConnectionLost) }).await;
+            assert_eq!(contact.lasting_fault().is_some(), has_lasted);
+        }
     }
 }
