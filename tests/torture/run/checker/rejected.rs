@@ -31,10 +31,12 @@ impl Checker {
         self.rejected.get(&image).is_some_and(|since| elapsed(*since, now) > self.grace)
     }
 
-    /// A clone that has served may return if its removal is given up, since the minimum comes first.
+    /// A clone that has served may return if its removal is given up, since the minimum comes first. One that was requested before the
+    /// rejection boots into a load balancer that selects the cluster's tag, which nothing can prevent while the API hides it.
     pub(super) fn check_version(&self, call: &Call, before: &BTreeMap<u64, Seen>, now: Timestamp) -> Option<String> {
         let starts = |(id, is): &(&u64, &Seen)| match before.get(id) {
             None => call.path == "/v2/droplets",
+            Some(was) if was.status == "new" => false,
             Some(was) => is.attached && !was.attached && was.is_pending() && !self.joined.contains(id),
         };
         let mut started = self.droplets.iter().filter(starts).filter(|(id, _)| !self.requested.contains(id));
