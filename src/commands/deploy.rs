@@ -68,6 +68,10 @@ pub fn flags(matches: &ArgMatches) -> Result<DeployFlags, clap::Error> {
     matches.subcommand_matches("deploy").map_or(Ok(DeployFlags::default()), DeployFlags::from_arg_matches)
 }
 
+/// A repeated job must not replace each clone twice.
+const ONLY_CONTINUED: &str = "this continues an earlier renewal, whose new clones stay. If you have changed keys or user data since \
+                              its start, run the command again afterwards";
+
 /// Runs the command.
 pub async fn run(args: &DeployArgs, flags: DeployFlags, session: &Session, console: Console) -> Result<Exit, Failure> {
     if flags.keep_logs {
@@ -110,9 +114,12 @@ impl DeployCommand<'_> {
             plan => plan?,
         };
         let running = Rollout::running(&observation, session.spec(), session.policy());
-        let renews_later = self.flags.renew && running.is_some_and(|it| !it.is_renewal() && deployment.is_part_of(&it));
+        let continued = running.filter(|it| self.flags.renew && deployment.is_part_of(it));
+        let renews_later = continued.as_ref().is_some_and(|it| !it.is_renewal());
         if renews_later {
             plan.text.push_str(" Then renew all clones, since some of them are older than this command.");
+        } else if continued.is_some() {
+            plan.warnings.push(ONLY_CONTINUED.to_owned());
         }
         if !self.confirm(plan, &deployment)? {
             return Ok(Some(Exit::Done));

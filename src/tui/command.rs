@@ -115,6 +115,9 @@ fn deploy(name: &str, flags: &[&str], context: &Context, seen: &Observation) -> 
     let image = named.max_by_key(|image| (image.created_at, image.id)).ok_or_else(|| {
         format!("There is no snapshot {name:?}{}", did_you_mean(name, seen.snapshots.iter().map(|it| it.name.as_str())))
     })?;
+    if flags.contains(&"--renew") && seen.releasing.is_some() {
+        return Err("A release is running. Renew the clones when it has ended".to_owned());
+    }
     let deployment = Deployment::of(image, None, seen, &context.cluster.spec).map_err(|it: Refusal| it.to_string())?;
     let deployment = if flags.contains(&"--renew") { deployment.renewing() } else { deployment };
     Ok(deployment.with_options(flags.contains(&"--extra"), flags.contains(&"--retire-base").then_some(true)))

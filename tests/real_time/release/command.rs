@@ -178,3 +178,14 @@ fn a_renewal_follows_the_interrupted_release_that_it_finishes() {
     assert_eq!(site.versions(), ["a"]);
     assert!(site.api.world.with(|world| world.droplet(older).is_err()));
 }
+
+#[test]
+fn a_renewal_that_only_continues_another_says_so() {
+    let site = Site::new(1, "");
+    let mut deploy = site.start("deploy --renew --yes");
+    deploy.wait_for("Release started");
+    kill_process(Pid::from_child(&deploy.child), Signal::TERM).unwrap();
+    deploy.end();
+    let text = site.run("deploy --renew --dry-run", 0).text;
+    assert!(text.contains("continues an earlier renewal"), "{text}");
+}

@@ -58,6 +58,9 @@ fn versions_are_shown_while_they_differ() {
     });
     screen.expect("VERSION");
     screen.expect("Releasing web-next");
+    screen.keys(":deploy web-next --renew");
+    screen.press(KeyCode::Enter);
+    screen.expect("Renew the clones when it has ended");
 }
 
 #[test]
