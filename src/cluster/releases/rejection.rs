@@ -21,14 +21,18 @@ impl Rejection {
     fn new(record: &ReleaseRecord, observation: &Observation) -> Self {
         let failure = record.verdict.as_ref().filter(|_| record.has_failed()).map(Verdict::reason);
         let at = record.ended_at().filter(|_| failure.is_some()).unwrap_or(record.at);
-        let minutes = (elapsed(at, observation.at).as_secs() / 60).max(1);
+        let minutes = elapsed(at, observation.at).as_secs() / 60;
         Self { age: Some(Duration::from_secs(minutes * 60)), failure, host: record.host.clone() }
     }
 }
 
 impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let when = self.age.map(|age| format!(" {} ago", format_duration(age))).unwrap_or_default();
+        let when = match self.age {
+            None => String::new(),
+            Some(Duration::ZERO) => " just now".to_owned(),
+            Some(age) => format!(" {} ago", format_duration(age)),
+        };
         match &self.failure {
             Some(why) => write!(f, "rejected{when}: {why}"),
             None if self.host.is_empty() => write!(f, "rolled back{when}"),
