@@ -218,7 +218,7 @@ impl Observation {
     pub(crate) fn stray_clones(&self, spec: &ClusterSpec) -> impl Iterator<Item = &Member> {
         let clones = self.members.iter().filter(|m| m.role == Role::Clone && self.load_balancer.is_some());
         clones.filter(move |m| {
-            m.stage() == Stage::Out(Absence::Stray) && !m.droplet.is_protected(spec) && !self.runs_rejected(m)
+            m.stage() == Stage::Out(Absence::Stray) && !m.droplet.is_protected(spec) && !self.may_run_rejected(m)
         })
     }
 

@@ -252,7 +252,7 @@ fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Op
     let is_guest = member.role == Role::Guest;
     let dropscale = |command: &str| format!("dropscale {command} {}", quote(&droplet.name));
     Some(match kind {
-        _ if kind.is_out_of_service() && observation.runs_rejected(member) => return None,
+        _ if kind.is_out_of_service() && observation.may_run_rejected(member) => return None,
         FindingKind::Off if is_guest => power_on_command(id),
         FindingKind::Off => dropscale("power-on"),
         FindingKind::Detached if is_guest => attach_command(observation.load_balancer.as_ref()?, id),

@@ -250,7 +250,7 @@ impl FindingGroup<'_> {
         match &self.0[0].kind {
             kind if kind.is_out_of_service() && self.0[0].command.is_none() => {
                 let runs = self.number("it runs", "they run");
-                self.or_remove(&format!("leave {them} out of service while {runs} a version that was taken back"))
+                self.or_remove(&format!("leave {them} out of service while {runs} a version that is not in use"))
             }
             FindingKind::Problem(problem) => problem.solution(),
             FindingKind::Release(found) => found.solution(),

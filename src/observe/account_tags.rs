@@ -60,6 +60,11 @@ impl AccountTags {
         std::mem::replace(&mut self.attached, tags.cloned().collect()) != self.attached
     }
 
+    /// The tags among which the records of earlier releases are. Those don't change, so the last list stands in for one that failed.
+    pub fn history(&self) -> Vec<String> {
+        if self.is_known { self.unused() } else { self.all.keys().cloned().collect() }
+    }
+
     /// The tags that no droplet has. Empty if they could not be read.
     pub fn unused(&self) -> Vec<String> {
         let unused = self.all.iter().filter(|(_, is_used)| self.is_known && !**is_used).map(|(tag, _)| tag);

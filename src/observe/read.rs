@@ -53,7 +53,7 @@ impl ClusterObserver {
             if observation.lost != LostTags::default() || self.tags.is_outdated() {
                 self.tags.expire();
             }
-            read_release(&mut observation, &unused, &spec);
+            read_release(&mut observation, &self.tags.history(), &spec);
             self.compare_preparation(&mut observation);
             Box::pin(self.names.resolve_version(&*cloud, &spec, &mut observation)).await?;
             self.fill_in_health(&mut observation);

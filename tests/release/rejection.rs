@@ -1,7 +1,7 @@
 //! A version that was rejected or rolled back only returns if a person asks for it.
 
 use dropscale::scaling::{Change, PlanOptions};
-use dropscale::simulator::World;
+use dropscale::simulator::{ApiError, ApiFault, World};
 use tokio::time::sleep;
 
 use super::driver::{MINUTE, OLD, cluster};
@@ -73,6 +73,27 @@ async fn a_rejection_outlasts_other_releases_and_ends_when_the_version_is_releas
         bench.deploy(version).await.succeeds();
     }
     assert!(!bench.warnings_of("a").await.contains("a was"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rejection_is_not_lifted_because_earlier_releases_cannot_be_read() {
+    let bench = cluster(1, "");
+    for line in ["a --fresh", "--undo --retire-base", "built"] {
+        bench.deploy(line).await.succeeds();
+    }
+    let mut service = bench.controller();
+    let known = service.evaluate().await.unwrap().observation.release_records.len();
+    bench.world.with(|world| {
+        world.inject(|call| match (&*call.method, &*call.path) {
+            ("GET", "/v2/tags") => ApiFault::Error(ApiError::new(500, "Server error")),
+            _ => ApiFault::None,
+        });
+    });
+    sleep(MINUTE * 60).await;
+    assert_eq!(service.evaluate().await.unwrap().observation.release_records.len(), known);
+    assert_eq!(bench.look().await.release_records.len(), 1);
+    let findings = bench.findings().await;
+    assert!(findings.contains("web-base was taken out") && !findings.contains("attach"), "{findings}");
 }
 
 #[tokio::test(start_paused = true)]

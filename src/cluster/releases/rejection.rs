@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::cluster::{
-    Member, Observation, ReleaseKind, ReleaseRecord, ReleaseState, Verdict, Version, elapsed, format_duration,
+    Member, Observation, Release, ReleaseKind, ReleaseRecord, ReleaseState, Verdict, Version, elapsed, format_duration,
 };
 
 /// Why a snapshot must not return to service unasked. It reads like "rejected 5m ago: …".
@@ -73,6 +73,14 @@ impl Observation {
 
     pub(crate) fn runs_rejected(&self, member: &Member) -> bool {
         self.image_of(member).and_then(|image| self.rejection(image)).is_some()
+    }
+
+    /// Like [`Self::runs_rejected`], but also true if only the records of earlier releases could tell, and those were not read.
+    pub(crate) fn may_run_rejected(&self, member: &Member) -> bool {
+        let lacks_records = matches!(&self.release_records[..], [only] if only.at != only.origin);
+        let is_earlier = |(image, it): (u64, &Release)| ![it.in_use.image, it.other.image].contains(&image);
+        self.runs_rejected(member)
+            || (lacks_records && self.image_of(member).zip(self.release.as_ref()).is_some_and(is_earlier))
     }
 
     /// Says which rejected version a droplet runs, for the confirmation of what would let it serve.

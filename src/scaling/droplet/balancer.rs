@@ -68,7 +68,7 @@ pub async fn resume(
     observation: &Observation,
 ) -> Result<Option<String>, Stop> {
     let Some(balancer) = observation.load_balancer.as_ref().filter(|balancer| balancer.sends_to(droplet)) else {
-        if observation.member(droplet.id).is_some_and(|member| observation.runs_rejected(member)) {
+        if observation.member(droplet.id).is_some_and(|member| observation.may_run_rejected(member)) {
             return Ok(Some("it stays outside the load balancer".to_owned()));
         }
         return Ok(Some(format!("to put it behind the load balancer, run `dropscale attach {}`", droplet.name)));

@@ -40,7 +40,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let protection = if member.role == Role::Clone { " dropscale does not remove it meanwhile." } else { "" };
     let mut text =
         format!("Take {name} (id {id}) out of {}. It keeps running and is still billed.{protection}", balancer.name);
-    if !observation.runs_rejected(member) {
+    if !observation.may_run_rejected(member) {
         text = format!("{text} To put it back, run `dropscale attach {name}`.");
     }
     let protect = needs_protection(member, context.spec).then_some([DETACHED_TAG, PROTECT_TAG]);

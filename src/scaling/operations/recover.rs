@@ -203,7 +203,7 @@ async fn find_readiness(work: &DropletWork<'_>, clone: Option<&Member>) -> Resul
 fn is_taken_back(work: &DropletWork<'_>, clone: &Member, observation: &Observation) -> bool {
     let is_other = |release: &Release| release.target().is_of(&clone.droplet, &work.run.spec) == Some(false);
     let is_of_release = clone.droplet.tags.iter().any(|tag| parse_replaces(tag).is_some());
-    observation.runs_rejected(clone) || (is_of_release && observation.release.as_ref().is_some_and(is_other))
+    observation.may_run_rejected(clone) || (is_of_release && observation.release.as_ref().is_some_and(is_other))
 }
 
 /// Returns true if there was time for a complete operation, and for another one that tried to finish it. The time starts when
