@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::shared::scenario;
+use crate::common::scenario;
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -6,6 +6,7 @@
 mod account;
 mod architecture;
 mod backtest;
+mod common;
 mod config;
 mod docs;
 mod jobs;
@@ -19,7 +20,6 @@ mod sample;
 mod scaling;
 mod sentences;
 mod setup;
-mod shared;
 mod simulator;
 mod torture;
 mod trace;

@@ -17,9 +17,9 @@ use dropscale::simulator::SimulatedCloud;
 use dropscale::worker::{Controller, Evaluation};
 use tokio::time::{Instant, sleep};
 
+pub use crate::common::workers_configuration as configuration;
 use crate::release::driver::{MINUTE, cluster};
 use crate::scaling::bench::Bench;
-pub use crate::shared::workers_configuration as configuration;
 use crate::torture::run::workers::{Queue, Workers, use_workers};
 
 pub const BACKLOG: &str = "metrics.backlog = { command = 'count', per_droplet = 8 }";

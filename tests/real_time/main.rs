@@ -6,6 +6,8 @@ mod account;
 mod backtest;
 mod cloud;
 mod commands;
+#[path = "../common.rs"]
+mod common;
 mod databases;
 mod doctor;
 mod jobs;
@@ -22,8 +24,6 @@ mod rewritten_api;
 #[path = "../sample.rs"]
 mod sample;
 mod service;
-#[path = "../shared.rs"]
-mod shared;
 mod simulated_api;
 mod simulator;
 mod ssh;

@@ -13,8 +13,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
+pub use crate::common::{changes, scenario};
 use crate::request_log;
-pub use crate::shared::{changes, scenario};
 
 /// A clock that only moves when a test advances it.
 #[derive(Debug)]

@@ -110,7 +110,7 @@ async fn autoscaling_removes_no_clone_that_the_minimum_needs_after_the_release()
 #[tokio::test(start_paused = true)]
 async fn a_clone_drains_as_long_as_the_load_balancer_allows_unless_that_is_set() {
     for (setting, is_long) in [("", true), ("timing.drain = 5", false)] {
-        let config = dropscale::config::parse_str(&format!("{}{setting}", crate::shared::NAMES), "test").unwrap();
+        let config = dropscale::config::parse_str(&format!("{}{setting}", crate::common::NAMES), "test").unwrap();
         let (mut bench, started) = (cluster(1, ""), Instant::now());
         bench.policy = Arc::clone(&config.cluster().policy);
         Arc::make_mut(&mut bench.spec).timing.drain = MINUTE / 12;

@@ -17,7 +17,7 @@ use dropscale::simulator::{ApiFault, Call, Scenario, SharedWorld, SimulatedCloud
 use dropscale::worker::Controller;
 use jiff::Timestamp;
 
-use crate::shared::changes;
+use crate::common::changes;
 use crate::torture::run::workers::Workers;
 
 /// When each test starts.

@@ -147,7 +147,7 @@ impl Stage {
     fn changes(&self) -> Vec<String> {
         let requests =
             |world: &mut World| world.log().iter().map(|call| format!("{} {}", call.method, call.path)).collect();
-        crate::shared::changes(self.world.with(requests))
+        crate::common::changes(self.world.with(requests))
     }
 
     fn refreshes(&self) -> usize {

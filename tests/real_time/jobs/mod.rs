@@ -4,4 +4,4 @@ pub mod commands;
 mod metrics;
 mod real;
 
-pub use crate::shared::workers_configuration as configuration;
+pub use crate::common::workers_configuration as configuration;

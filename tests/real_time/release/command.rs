@@ -166,13 +166,19 @@ fn the_dry_run_has_its_plan_whether_or_not_there_is_something_to_do() {
     assert!(api.is_unchanged());
 }
 
-#[test]
-fn a_renewal_follows_the_interrupted_release_that_it_finishes() {
+/// Returns a cluster whose command was stopped when it printed `text`.
+fn interrupted(line: &str, text: &str) -> Site {
     let site = Site::new(1, "");
-    let mut deploy = site.start("deploy a --yes");
-    deploy.wait_for("health checks passed");
+    let mut deploy = site.start(line);
+    deploy.wait_for(text);
     kill_process(Pid::from_child(&deploy.child), Signal::TERM).unwrap();
     deploy.end();
+    site
+}
+
+#[test]
+fn a_renewal_follows_the_interrupted_release_that_it_finishes() {
+    let site = interrupted("deploy a --yes", "health checks passed");
     let older = site.api.id("web002");
     assert_eq!(site.run("deploy --renew --yes", 0).document["success"], true);
     assert_eq!(site.versions(), ["a"]);
@@ -181,11 +187,7 @@ fn a_renewal_follows_the_interrupted_release_that_it_finishes() {
 
 #[test]
 fn a_renewal_that_only_continues_another_says_so() {
-    let site = Site::new(1, "");
-    let mut deploy = site.start("deploy --renew --yes");
-    deploy.wait_for("Release started");
-    kill_process(Pid::from_child(&deploy.child), Signal::TERM).unwrap();
-    deploy.end();
+    let site = interrupted("deploy --renew --yes", "Release started");
     let text = site.run("deploy --renew --dry-run", 0).text;
     assert!(text.contains("continues an earlier renewal"), "{text}");
 }

@@ -9,8 +9,8 @@ use dropscale::simulator::{Flaw, Scenario};
 use serde_json::Value;
 use tempfile::TempDir;
 
+pub use crate::common::NAMES;
 use crate::launcher;
-pub use crate::shared::NAMES;
 use crate::simulated_api::{Api, scenario};
 
 /// Makes a release of one clone take seconds.

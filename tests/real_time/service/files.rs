@@ -1,4 +1,4 @@
-//! The files of the service. A named pipe that nobody writes to hangs like a file on a lost network drive.
+//! The files of the service. A named pipe without a writer hangs like a file on a lost network drive.
 
 use std::fs;
 use std::path::Path;
