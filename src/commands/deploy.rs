@@ -132,7 +132,7 @@ impl DeployCommand<'_> {
             signals.receive().await;
             console.note("Stopping");
         };
-        let say = |text: &str| tell(text, session, console);
+        let say = |text: &str| print_note(text, session, console);
         let end = cancelled_by(stop, |stop| controller.release(&deployment, &say, reporter(console), stop)).await;
         session.flush_journal(console);
         self.signals = Some(signals);
@@ -214,7 +214,7 @@ impl DeployCommand<'_> {
 
     async fn take_snapshot(&self, base: &Droplet, name: &str, signals: &mut Signals) -> Result<Image, Failure> {
         let Self { session, console, .. } = *self;
-        let say = |text: &str| tell(text, session, console);
+        let say = |text: &str| print_note(text, session, console);
         let cloud = self.session.cloud.strict();
         let taker = SnapshotTaker { cloud: &cloud, report: &say };
         let result = tokio::select! {
@@ -300,7 +300,7 @@ impl DeployCommand<'_> {
                 unused.iter().map(|image| (&*image.name, image.id.to_string())).unzip();
             let (names, ids) = (names.join(", "), ids.join(" "));
             let advice = format!("To delete them, run `doctl compute snapshot delete {ids}`");
-            tell(
+            print_note(
                 &format!("This cluster no longer needs these snapshots: {names}. {advice}"),
                 self.session,
                 self.console,
@@ -315,7 +315,7 @@ impl DeployCommand<'_> {
     }
 }
 
-fn tell(text: &str, session: &Session, console: Console) {
+fn print_note(text: &str, session: &Session, console: Console) {
     console.note(&safe(&session.command_flags.complete(text), console.style));
 }
 

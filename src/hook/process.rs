@@ -108,7 +108,7 @@ fn isolated(program: &str) -> io::Result<Command> {
     Ok(command)
 }
 
-/// A program in the background dies when it writes to a pipe that nobody reads. `cat` keeps reading, also after dropscale has exited.
+/// A program in the background dies when it writes to a closed pipe. `cat` keeps the pipe open, even after dropscale has exited.
 fn discard(pipe: Stdio) {
     let _ = isolated("cat").and_then(|mut cat| cat.stdin(pipe).stdout(Stdio::null()).stderr(Stdio::null()).spawn());
 }

@@ -1,4 +1,4 @@
-//! Tells whose a file is. Clusters of different accounts can have the same name, and the account is missing if the token may not read
+//! Finds out which account a file belongs to. Clusters of different accounts can have the same name, and the account is missing if the token may not read
 //! it, and in the last words of 0.3.0. But the ID of a droplet is unique, and a file has the droplets of only one cluster.
 
 use std::collections::{BTreeMap, BTreeSet};

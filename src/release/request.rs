@@ -117,7 +117,7 @@ impl Deployment {
         Some(Self::new(release, observation))
     }
 
-    /// Returns true if there is a way back, and it does not lead to a version that was given up.
+    /// Returns true if there is a way back, and it does not lead to a rejected version.
     pub(crate) fn is_undo_advisable(observation: &Observation) -> bool {
         Self::undo(observation).is_some_and(|undo| observation.rejection(undo.version().image).is_none())
     }

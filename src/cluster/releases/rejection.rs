@@ -42,7 +42,7 @@ impl fmt::Display for Rejection {
 }
 
 impl Observation {
-    /// Returns why a snapshot was given up, unless it was asked for since. A renewal or another size is no verdict on it.
+    /// Returns why a snapshot was rejected or rolled back, unless it was released again. A failed renewal or resize does not count.
     pub(crate) fn rejection(&self, image: u64) -> Option<Rejection> {
         let release = self.release.as_ref().filter(|it| it.in_use.image != image && it.target().image != image)?;
         let (mut rejection, mut tried) = (None, None);

@@ -158,7 +158,7 @@ fn describe_effort(rollout: &Rollout<'_>) -> Option<String> {
     ))
 }
 
-/// Says that the version was given up before. A new snapshot of a base droplet that nobody has corrected is that version again.
+/// Warns if the version was rejected or rolled back. A new snapshot of an unchanged base droplet contains that version again.
 fn warn_of_rejection(deployment: &Deployment, observation: &Observation) -> Option<String> {
     if deployment.is_fresh {
         let warning = observation.warn_of_version(observation.base_member()?)?;
