@@ -84,7 +84,7 @@ async fn a_rejection_is_not_lifted_because_earlier_releases_cannot_be_read() {
     let mut service = bench.controller();
     let known = service.evaluate().await.unwrap().observation.release_records.len();
     bench.world.with(|world| {
-        world.inject(|call| match (&*call.method, &*call.path) {
+        world.inject(|call| match (call.method, &*call.path) {
             ("GET", "/v2/tags") => ApiFault::Error(ApiError::new(500, "Server error")),
             _ => ApiFault::None,
         });
