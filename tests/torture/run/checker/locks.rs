@@ -12,6 +12,8 @@ use super::super::plan::BALANCER_TAG;
 use super::Checker;
 use super::seen::{Seen, is_operation_tag};
 
+const USABLE_FOR_MS: i64 = Lock::LEASE.as_secs().cast_signed() * 1000 / 2;
+
 impl Checker {
     /// Records that a controller was stopped, so that others may finish its operation.
     pub fn stops(&mut self, clock: &impl Clock, caller: u32) {
@@ -25,12 +27,16 @@ impl Checker {
             return;
         }
         let has_tag = |id: &u64, tag: &str| self.droplets.get(id).is_some_and(|droplet| droplet.tags.contains(tag));
+        // With a lock that is too old, an operation only checks that the cluster's list shows its droplets to others.
+        let is_too_old = |lock: &Lock| call.at_ms - lock.at.as_millisecond() >= USABLE_FOR_MS;
+        let is_last_check = call.path.starts_with(&format!("/v2/droplets?tag_name={}", self.spec.tag))
+            && self.claims().iter().any(|lock| caller_of(&lock.nonce) == call.caller && is_too_old(lock));
         let asks = |id: &u64| match call.path.strip_prefix("/v2/droplets?tag_name=dropscale:pending:") {
             Some(rest) => {
                 let tag = rest.split('&').next().unwrap_or(rest);
                 has_tag(id, &format!("dropscale:pending:{tag}"))
             }
-            None => call.path == format!("/v2/droplets/{id}"),
+            None => is_last_check || call.path == format!("/v2/droplets/{id}"),
         };
         let asked = |(caller, id): &(u32, u64)| *caller == call.caller && asks(id);
         let unasked: BTreeSet<_> = self.unasked.iter().filter(|droplet| !asked(droplet)).copied().collect();
