@@ -243,6 +243,23 @@ async fn a_backoff_or_pause_that_the_first_list_lacks_holds() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_last_write_of_an_operation_that_ends_after_our_lock_was_written_counts() {
+    let mut bench = late(1, "lag = '60s', late_reads = 'lists'", "").await;
+    Arc::make_mut(&mut bench.spec).timing.lock_settle = Duration::from_secs(20);
+    let lock = format!("dropscale:claim:web:{}:00000000000000ff", EPOCH + 120);
+    bench.tag_base(&lock);
+    let other_ends = async {
+        sleep(Duration::from_secs(15)).await;
+        bench.tag_base(&format!("dropscale:backoff:web:{}:4:boot", EPOCH + 600));
+        bench.world.with(|world| world.delete_tag(&lock)).unwrap();
+    };
+    let (cloud, operation) = (bench.cloud(1), automatic(Change::Up(1)));
+    let scaler = bench.scaler(&cloud);
+    let (up, ()) = tokio::join!(scaler.run(bench.observer(&cloud), operation, Arc::new(|_| {})), other_ends);
+    assert!(matches!(up.outcome, Some(Outcome::Refused(_))) && bench.creates() == 0, "{:?}", up.outcome);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_operation_stops_at_once_and_is_finished_whatever_it_waits_for() {
     for lag in sample(2, ["lag = '60s', late_share = 0.5", "lag = '60s'"]) {
         for (change, seconds) in

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::lease::Lease;
 use super::{BackoffScope, Run};
 use crate::cloud::DynCloud;
-use crate::cluster::{Lock, Marker, Observation, Pause, Role, TemporaryLimits, elapsed, legacy};
+use crate::cluster::{DropletId, Lock, Marker, Observation, Pause, Role, TemporaryLimits, elapsed, legacy};
 use crate::policy::Refusal;
 use crate::scaling::result::Stop;
 use crate::scaling::{Phase, Plan};
@@ -35,9 +35,7 @@ impl Run {
         let mut base_tags = start.noting_delay(self.lease.get_or_init(lease).acquire()).await?;
         let locked_at = Instant::now();
         self.check_pause(&base_tags)?;
-        // A list that shows this lock also shows what earlier operations have written.
-        let is_current = |seen: &Observation| seen.locks.iter().any(|lock| lock.nonce == self.nonce);
-        let mut observation = start.read_cluster_until(is_current).await?;
+        let mut observation = start.read_cluster_until(|seen| self.is_current(seen, base, locked_at)).await?;
         // Limits and pauses take no lock, so a person may have changed them during a slow read.
         if locked_at.elapsed() > SLOW_READ
             && let Some(current) = start.read_droplet(base).await?
@@ -49,12 +47,9 @@ impl Run {
         for tag in &observation.lost.restorable {
             start.tag(tag, base).await?;
         }
-        // Lists are updated late and may still show the lock of a controller that has withdrawn from the base droplet.
-        let listed = observation.droplet(base).map(|base| base.tags.clone()).unwrap_or_default();
-        let is_withdrawn =
-            |lock: &Lock| lock.nonce != self.nonce && listed.contains(&lock.tag(&self.spec.clone_prefix));
+        let beaten = self.other_locks_on(base, &observation);
         let current = Arc::make_mut(&mut observation);
-        current.locks.retain(|lock| !is_withdrawn(lock));
+        current.locks.retain(|lock| !beaten.contains(lock));
         current.limits = TemporaryLimits::parse_all(&self.spec.clone_prefix, &base_tags);
         let planned = self.plan(&observation, self.plan_options())?;
         if let Some(tag) = observation.preparation_tag(&self.spec)
@@ -68,6 +63,21 @@ impl Run {
             self.cloud.remember(&member.droplet);
         }
         Ok((observation, planned))
+    }
+
+    /// Returns true if a list shows all that earlier operations have written. This operation's lock alone does not prove that, because it
+    /// may have been written shortly before another operation ended. A lock that outlasts the longest lag came after this one.
+    fn is_current(&self, seen: &Observation, base: DropletId, locked_at: Instant) -> bool {
+        let is_alone = self.other_locks_on(base, seen).iter().all(|lock| lock.is_expired(seen.at));
+        seen.locks.iter().any(|lock| lock.nonce == self.nonce)
+            && (is_alone || locked_at.elapsed() > self.spec.timing.longest_lag())
+    }
+
+    fn other_locks_on(&self, base: DropletId, seen: &Observation) -> Vec<Lock> {
+        let tags = seen.droplet(base).into_iter().flat_map(|base| &base.tags);
+        tags.filter_map(|tag| Lock::parse(&self.spec.clone_prefix, tag))
+            .filter(|lock| lock.nonce != self.nonce)
+            .collect()
     }
 
     /// Refuses an automatic operation during a pause. Lists may not show the pause yet, so this needs the tags from a request
