@@ -2,7 +2,6 @@
 
 use crate::cluster::{Metric, Scope};
 
-/// A column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Column {
     /// The droplet's name. Always the first column.
@@ -90,7 +89,6 @@ impl Column {
         }
     }
 
-    /// Describes its content.
     #[must_use]
     pub fn describe(self) -> &'static str {
         match self {

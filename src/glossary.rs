@@ -1,6 +1,5 @@
 //! Explains the terms that dropscale uses, for the help and the documentation.
 
-/// The heading of the glossary.
 pub const TITLE: &str = "Terms";
 
 /// Each term with its explanation, in alphabetical order.

@@ -10,11 +10,9 @@ use encoding_rs_io::DecodeReaderBytesBuilder;
 /// How much of a file is read to find out its format.
 const HEAD_BYTES: u64 = 64 * 1024;
 
-/// The text of a file.
 pub struct Text<R> {
     /// Its first lines.
     pub head: String,
-    /// All of it.
     pub reader: R,
 }
 

@@ -28,16 +28,13 @@ pub enum CapacityOrigin {
     Assumed,
 }
 
-/// What is replayed.
 #[derive(Debug, Clone, PartialEq)]
 pub struct BacktestInput {
-    /// The traffic.
     pub traffic: Traffic,
     /// Requests per second before that, for forecasts.
     pub earlier: Vec<Sample>,
     /// What the numbers in a file mean. `None` if the traffic is that of the load balancer.
     pub unit: Option<TraceUnit>,
-    /// The droplets.
     pub droplets: Droplets,
     /// Where their capacity comes from.
     pub capacity_origin: CapacityOrigin,
@@ -50,7 +47,6 @@ pub struct BacktestInput {
 pub struct ReportRow {
     /// Its name, such as `CPU 60%`.
     pub title: String,
-    /// The policy.
     pub policy: Policy,
     /// Whether this is the configured policy.
     pub is_configured: bool,
@@ -61,11 +57,9 @@ pub struct ReportRow {
 /// The result of a backtest.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Report {
-    /// The name of the cluster.
     pub cluster: String,
     /// What was replayed.
     pub input: BacktestInput,
-    /// The policies.
     pub rows: Vec<ReportRow>,
     /// What the cluster really did, if that is known.
     pub actual: Option<ReplayOutcome>,
@@ -196,7 +190,6 @@ impl BacktestInput {
     }
 }
 
-/// Names a policy.
 fn title(policy: &Policy) -> String {
     let mut targets = policy.targets.iter();
     let title = match (targets.next(), targets.next()) {

@@ -11,7 +11,6 @@ use crate::cluster::{FailureClass, seconds_left};
 pub enum CloudErrorKind {
     /// DigitalOcean is busy or has a fault; the same request may succeed later.
     Temporary,
-    /// A rate limit is reached.
     RateLimited {
         /// How long to wait, if the server said so.
         retry_after: Option<Duration>,
@@ -53,7 +52,6 @@ impl CloudErrorKind {
 /// A failed call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CloudError {
-    /// The kind of the error.
     pub kind: CloudErrorKind,
     /// Method and path, such as `POST /v2/droplets`.
     pub request: String,

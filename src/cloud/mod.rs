@@ -70,7 +70,6 @@ pub trait Cloud: Send + Sync + 'static {
     /// Returns the same droplets as [`Self::droplets`], as the API's own JSON objects.
     fn droplet_documents(&self, tag: &str) -> impl Future<Output = Result<Vec<serde_json::Value>>> + Send;
 
-    /// Returns one droplet.
     fn droplet(&self, id: DropletId) -> impl Future<Output = Result<Droplet>> + Send;
 
     /// Creates a droplet. After an error with [`CloudError::may_have_succeeded`] it may exist: search for it by a unique
@@ -101,7 +100,6 @@ pub trait Cloud: Send + Sync + 'static {
     /// [`Self::actions`].
     fn take_snapshot(&self, id: DropletId, name: &str) -> impl Future<Output = Result<ActionId>> + Send;
 
-    /// Returns an action of a droplet.
     fn action(&self, droplet: DropletId, action: ActionId) -> impl Future<Output = Result<DropletAction>> + Send;
 
     /// Returns the action history of a droplet, newest first.
@@ -110,16 +108,13 @@ pub trait Cloud: Send + Sync + 'static {
     /// Returns all droplet snapshots.
     fn snapshots(&self) -> impl Future<Output = Result<Vec<Image>>> + Send;
 
-    /// Returns all private images.
     fn private_images(&self) -> impl Future<Output = Result<Vec<Image>>> + Send;
 
     /// Returns all droplet sizes on sale.
     fn sizes(&self) -> impl Future<Output = Result<Vec<Size>>> + Send;
 
-    /// Returns all load balancers.
     fn load_balancers(&self) -> impl Future<Output = Result<Vec<LoadBalancer>>> + Send;
 
-    /// Returns one load balancer.
     fn load_balancer(&self, id: &LoadBalancerId) -> impl Future<Output = Result<LoadBalancer>> + Send;
 
     /// Returns when a load balancer that has been read was created, if that is known.
@@ -150,7 +145,6 @@ pub trait Cloud: Send + Sync + 'static {
         async { Ok(Vec::new()) }
     }
 
-    /// Returns all firewalls.
     fn firewalls(&self) -> impl Future<Output = Result<Vec<Firewall>>> + Send;
 
     /// Moves a droplet to a project.
@@ -222,7 +216,6 @@ pub trait Cloud: Send + Sync + 'static {
         Arc::new(Processes)
     }
 
-    /// Returns the server's clock.
     fn clock(&self) -> &ServerClock;
 
     /// Returns how much of the request limits is used.

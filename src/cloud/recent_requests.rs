@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 /// Only the last requests are kept until [`RecentRequests::take`] is called.
 const MAX_REQUESTS: usize = 64;
 
-/// A request that was sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SentRequest {
     /// Method and path, such as `POST /v2/droplets`.
@@ -26,7 +25,6 @@ pub struct SentRequest {
 pub struct RecentRequests(Arc<Mutex<VecDeque<SentRequest>>>);
 
 impl RecentRequests {
-    /// Adds a request.
     pub fn add(&self, request: SentRequest) {
         let mut requests = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if requests.len() == MAX_REQUESTS {

@@ -9,16 +9,12 @@ use serde_json::{Value, json};
 use super::{NewDroplet, NewLoadBalancer, RebootMethod};
 use crate::cluster::LoadBalancerId;
 
-/// A request to the API.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ApiRequest {
-    /// The method.
     pub method: Method,
     /// The parts of the path after `/v2`, not encoded. In a dry run, values that are not known yet are in angle brackets.
     pub segments: Vec<String>,
-    /// The parameters.
     pub query: Vec<(&'static str, String)>,
-    /// The JSON.
     pub body: Option<Value>,
     /// The scope that the token needs.
     pub scope: &'static str,
@@ -44,7 +40,6 @@ impl ApiRequest {
         Self::new(Method::POST, segments, scope, Some(body))
     }
 
-    /// Deletes something.
     #[must_use]
     pub fn delete(segments: &[&str], scope: &'static str) -> Self {
         Self::new(Method::DELETE, segments, scope, None)

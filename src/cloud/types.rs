@@ -23,18 +23,13 @@ pub struct DropletListing {
 /// An SSH key of the account.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct SshKey {
-    /// Its id.
     pub id: u64,
-    /// Its name.
     pub name: String,
-    /// Its fingerprint.
     pub fingerprint: String,
 }
 
-/// A droplet to create.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NewDroplet {
-    /// Its name.
     pub name: String,
     /// The region's slug.
     pub region: String,
@@ -94,7 +89,6 @@ impl NewDroplet {
 /// A load balancer to create. It forwards HTTP to all droplets with a tag.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct NewLoadBalancer {
-    /// Its name.
     pub name: String,
     /// The region's slug.
     pub region: String,
@@ -156,27 +150,21 @@ impl RebootMethod {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ActionStatus {
-    /// It is running.
     InProgress,
-    /// It succeeded.
     Completed,
-    /// It failed.
     Errored,
 }
 
 /// An entry of a droplet's action history, such as its creation or a shutdown.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct DropletAction {
-    /// Its id.
     pub id: ActionId,
     /// The droplet, which may be deleted by now. The API does not always name it.
     #[serde(skip)]
     pub droplet: Option<DropletId>,
     /// The API's name for the action, such as `create` or `shutdown`.
     pub kind: String,
-    /// Its status.
     pub status: ActionStatus,
-    /// When it started.
     pub started_at: Timestamp,
     /// When it finished.
     pub completed_at: Option<Timestamp>,
@@ -194,7 +182,6 @@ pub struct Account {
 /// A tag and how often it is used.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagSummary {
-    /// The tag.
     pub name: String,
     /// The number of droplets with this tag.
     pub droplets: u64,

@@ -13,9 +13,7 @@ const LONGEST_CREATION: Duration = Duration::from_secs(3600);
 /// A droplet of the cluster and what is known about it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Member {
-    /// The droplet.
     pub droplet: Droplet,
-    /// Its role.
     pub role: Role,
     /// True if it carries the cluster's tag and the load balancer, if there is one, sends it requests.
     pub attached: bool,

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 /// The reason why a prefix cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PrefixError {
-    /// It is empty.
     #[error("the clone prefix is empty: set what clone names start with, such as \"web\"")]
     Empty,
     /// It contains a character that is not allowed in names or tags, or not at their start.
@@ -14,12 +13,10 @@ pub enum PrefixError {
          digit, because it becomes part of host names and tags"
     )]
     Character {
-        /// The prefix.
         prefix: String,
         /// The first such character.
         character: char,
     },
-    /// It is too long for a name.
     #[error("the clone prefix {0:?} is longer than 40 characters")]
     TooLong(String),
 }

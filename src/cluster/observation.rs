@@ -156,7 +156,6 @@ impl Observation {
         self.members.iter().filter(|m| m.role == Role::Guest).count()
     }
 
-    /// The base droplet.
     #[must_use]
     pub fn base_member(&self) -> Option<&Member> {
         self.base.and_then(|id| self.member(id))
@@ -196,13 +195,11 @@ impl Observation {
         self.problems.iter().find(|problem| is_same(problem)).cloned()
     }
 
-    /// The member with this id.
     #[must_use]
     pub fn member(&self, id: DropletId) -> Option<&Member> {
         self.members.iter().find(|m| m.droplet.id == id)
     }
 
-    /// The droplet with this id.
     #[must_use]
     pub fn droplet(&self, id: DropletId) -> Option<&Droplet> {
         self.member(id).map(|m| &m.droplet)
@@ -426,7 +423,6 @@ impl Observation {
         prices?.into_iter().max_by(|a, b| a.monthly.total_cmp(&b.monthly))
     }
 
-    /// The cost of all members.
     #[must_use]
     pub fn cost(&self) -> Cost {
         Cost::sum(self.members.iter().map(|m| m.droplet.size.price))

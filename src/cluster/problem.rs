@@ -11,15 +11,11 @@ use super::{Metric, UNPREPARED_TAG, parse_preparation, short_list};
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Problem {
     /// No droplet has the cluster's tag.
-    UnusedTag {
-        /// The tag.
-        tag: String,
-    },
+    UnusedTag { tag: String },
     /// The base droplet was not found.
     NoBaseDroplet {
         /// Its name or id in the configuration.
         name: String,
-        /// The cluster's tag.
         tag: String,
     },
     /// The load balancer was not found.
@@ -33,7 +29,6 @@ pub enum Problem {
     WithoutLoadBalancer,
     /// Several load balancers have the configured name.
     SeveralLoadBalancers {
-        /// The name.
         name: String,
         /// How many have it.
         count: usize,
@@ -47,21 +42,18 @@ pub enum Problem {
     },
     /// The snapshot of the last release was deleted. The one before it is used.
     SnapshotDeleted {
-        /// Its id.
         id: u64,
         /// The name of the one before it.
         earlier: String,
     },
     /// There is a newer snapshot with the configured name than that of the last release.
     NotReleased {
-        /// The name.
         name: String,
         /// The id of the newer one.
         newest: u64,
     },
     /// Several snapshots have the configured name. The newest is used.
     SeveralSnapshots {
-        /// The name.
         name: String,
         /// How many have it.
         count: usize,
@@ -72,42 +64,28 @@ pub enum Problem {
     NoHttpMetrics {
         /// The load balancer.
         name: String,
-        /// The metrics.
         metrics: Vec<Metric>,
     },
     /// One of the user's metrics has no value, or its source has warned about it.
-    OwnMetric {
-        /// Its name.
-        name: String,
-        /// The reason.
-        error: String,
-    },
+    OwnMetric { name: String, error: String },
     /// `clone.check` cannot be started.
-    CheckCannotRun {
-        /// The error.
-        error: String,
-    },
+    CheckCannotRun { error: String },
     /// A tag demands what this machine cannot do. A later version of dropscale may be managing the cluster.
     UnknownTag {
         /// The tag that this version cannot read.
         tag: String,
     },
     /// The request for the snapshots failed.
-    SnapshotsUnread {
-        /// The error.
-        error: String,
-    },
+    SnapshotsUnread { error: String },
     /// Requests for metrics failed.
     MetricsUnread {
         /// The droplets, or the load balancer.
         sources: Vec<String>,
-        /// The first error.
         error: String,
     },
 }
 
 impl Problem {
-    /// Describes the problem.
     #[must_use]
     pub fn what(&self) -> String {
         match self {

@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use super::{Droplet, ownership_tag};
 
-/// A cluster, as configured.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClusterSpec {
-    /// Its name in the configuration.
     pub name: String,
     /// The tag of its droplets.
     pub tag: String,
@@ -176,7 +174,6 @@ pub struct Timing {
     pub delete: Duration,
     /// The backoff after a failed operation. It doubles with each failure.
     pub backoff: Duration,
-    /// The longest backoff.
     pub backoff_max: Duration,
 }
 

@@ -19,7 +19,6 @@ use crate::program::options::OutputFormat;
 use crate::program::session::Session;
 use crate::scaling::{AdoptError, adopt, check_adoptable, operation_tags};
 
-/// The arguments of `adopt`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct AdoptArgs {
     /// Names or IDs of droplets in the cluster [default: all that look like clones]

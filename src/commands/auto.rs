@@ -13,7 +13,6 @@ use crate::program::json;
 use crate::program::session::Session;
 use crate::worker::{ClusterController, Evaluation};
 
-/// Runs the command.
 pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;

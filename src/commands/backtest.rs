@@ -25,7 +25,6 @@ use crate::program::session::Session;
 use crate::program::subject::Subject;
 use crate::trace::{self, Trace, TraceOptions, TraceUnit};
 
-/// The arguments of `backtest`.
 #[derive(Debug, Clone, Args)]
 pub struct BacktestArgs {
     /// How many days of traffic to use
@@ -65,7 +64,6 @@ const MIN_KNOWN: Duration = Duration::from_secs(3600);
 /// The part of the API's history that is read to measure what a droplet can handle.
 const MEASURED_PERIOD: Duration = Duration::from_secs(12 * 3600);
 
-/// Runs the command.
 pub async fn run(
     args: &BacktestArgs,
     global: &Global,
@@ -142,7 +140,6 @@ async fn replay_file(
     Ok(Report::new(input, &args.targets, &cluster.spec, &cluster.policy))
 }
 
-/// Reads a file.
 fn read_file(file: &Path, options: &TraceOptions) -> Result<Trace, Failure> {
     let failure = |problem: String| Failure::new(Exit::Usage, format!("{}: {problem}", file.display()));
     let option = |name: &str, value: &str| format!("--{} {value}", name.replace('_', "-"));

@@ -10,7 +10,6 @@ use crate::program::console::{Console, Ink, safe};
 use crate::program::exit::{Exit, Failure};
 use crate::program::subject::Subject;
 
-/// Runs the command.
 pub async fn run(subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
     let (observation, invoice) = futures::future::join(subject.read(false), subject.client().invoice()).await;
     let is_watched = matches!(subject, Subject::Group(_));

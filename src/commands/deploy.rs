@@ -21,7 +21,6 @@ use crate::setup::{SetupError, SnapshotTaker};
 use crate::text::capitalize;
 use crate::worker::{ClusterController, ReleaseEnd, ReleaseError, cancelled_by};
 
-/// The arguments of `deploy`.
 #[derive(Debug, Clone, Default, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub struct DeployArgs {
@@ -72,7 +71,6 @@ pub fn flags(matches: &ArgMatches) -> Result<DeployFlags, clap::Error> {
 const ONLY_CONTINUED: &str = "this continues an earlier renewal, whose new clones stay. If you have changed keys or user data since \
                               its start, run the command again afterwards";
 
-/// Runs the command.
 pub async fn run(args: &DeployArgs, flags: DeployFlags, session: &Session, console: Console) -> Result<Exit, Failure> {
     if flags.keep_logs {
         session.last_words.start_collecting();

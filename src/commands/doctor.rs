@@ -28,7 +28,6 @@ use crate::service::send_test;
 use crate::sort::Sort;
 use crate::worker::Evaluation;
 
-/// The arguments of `doctor`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct DoctorArgs {
     /// Finish or undo interrupted operations and delete expired tags
@@ -62,7 +61,6 @@ pub fn trials(matches: &ArgMatches) -> Result<Trials, clap::Error> {
     matches.subcommand_matches("doctor").map_or_else(|| Ok(Trials::default()), Trials::from_arg_matches)
 }
 
-/// Runs the command.
 pub async fn run(args: &DoctorArgs, trials: Trials, session: &Session, console: Console) -> Result<Exit, Failure> {
     if args.rehearse {
         return Box::pin(rehearse::run(args.yes, None, session, console)).await;

@@ -21,7 +21,6 @@ use crate::worker::Outage;
 /// The word in `--on` for the droplets that fail their health check.
 pub const UNHEALTHY: &str = "unhealthy";
 
-/// The droplets that `--on` selects.
 pub struct DropletChoice {
     /// `None` for all droplets.
     named: Option<BTreeSet<DropletId>>,

@@ -40,7 +40,6 @@ pub const TEMPLATE: &str = "\
 {before-help}\x1b[1;32mOptions:\x1b[0m
 {options}{after-help}";
 
-/// The end of the short help.
 pub const SHORT_END: &str = "\
 Without a command, dropscale opens the terminal interface.
 Run `dropscale --help` for all commands and options.";
@@ -84,7 +83,6 @@ pub fn command_names() -> impl Iterator<Item = &'static str> {
     SECTIONS.iter().flat_map(|section| section.common.iter().chain(section.rare)).copied()
 }
 
-/// The end of the long help.
 pub fn long_end() -> String {
     let header = STYLES.get_header();
     format!(

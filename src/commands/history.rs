@@ -35,7 +35,6 @@ use crate::recording::{LastWords, RecordedEvent, RecordedPeriod};
 use crate::release::PastRelease;
 use crate::sort::Sort;
 
-/// The arguments of `history`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct HistoryArgs {
     /// Only show this period, such as 24h, 7d or 2026-11-28
@@ -84,7 +83,6 @@ enum HistoryEntry {
     LastWords(LastWords),
 }
 
-/// Runs the command.
 pub async fn run(
     args: &HistoryArgs,
     since: Option<When>,

@@ -62,7 +62,6 @@ struct ListedHost<'a> {
     address: IpAddr,
 }
 
-/// Runs the command.
 pub async fn run(args: &HostsArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
     let observation = read(args.wait, subject, console).await?;
     let (ssh, members) = (&subject.config().ssh, choose(&observation, subject).await?);

@@ -13,7 +13,6 @@ use crate::program::options::OutputFormat;
 use crate::program::session::Session;
 use crate::service::find_config_in_use;
 
-/// Adds `--check` to the command.
 pub fn add_flag(info: Command) -> Command {
     let help = "Only check the configuration. Needs no token, and sends no request";
     info.arg(Arg::new("check").long("check").action(ArgAction::SetTrue).help_heading(None).help(help))

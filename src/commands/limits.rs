@@ -20,7 +20,6 @@ use crate::program::session::Session;
 use crate::program::{Stream, json};
 use crate::scaling::{Change, Order};
 
-/// The arguments of `limits`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct LimitsArgs {
     /// The minimum number of healthy droplets [default: as before]
@@ -37,7 +36,6 @@ pub struct LimitsArgs {
     pub end: bool,
 }
 
-/// Runs the command.
 pub async fn run(args: &LimitsArgs, until: Option<When>, session: &Session, console: Console) -> Result<Exit, Failure> {
     let observation = session.observer().read().await?;
     let limits = match until {

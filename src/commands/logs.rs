@@ -19,7 +19,6 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::options::OutputFormat;
 use crate::program::subject::Subject;
 
-/// The arguments of `logs`.
 #[derive(Debug, Clone, Args)]
 pub struct LogsArgs {
     /// Continue with new lines and new droplets
@@ -51,7 +50,6 @@ const MAX_PAST_LINES_WHEN_FOLLOWING: usize = 10_000;
 
 const REMOVED: &str = "The logs of removed droplets are gone";
 
-/// Runs the command.
 pub async fn run(
     args: &LogsArgs,
     since: &When,

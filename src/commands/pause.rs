@@ -18,7 +18,6 @@ use crate::program::options::duration_within;
 use crate::program::session::Session;
 use crate::scaling::{delete_tags, replaced_pause_tags};
 
-/// The arguments of `pause`.
 #[derive(Debug, Clone, Args)]
 pub struct PauseArgs {
     /// How long to pause, such as 2h, or until when, such as 18:00. At most 30d
@@ -68,7 +67,6 @@ pub async fn pause(time: &When, session: &Session, console: Console) -> Result<E
     report(&message, console)
 }
 
-/// Ends the pause.
 pub async fn resume(session: &Session, console: Console) -> Result<Exit, Failure> {
     let observation = session.observer().read().await?;
     let tags = replaced_pause_tags(None, &observation, &session.spec().clone_prefix);

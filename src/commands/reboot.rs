@@ -34,7 +34,6 @@ pub fn args(matches: &ArgMatches) -> Option<Result<RebootArgs, clap::Error>> {
     matches.subcommand_matches(NAME).map(RebootArgs::from_arg_matches)
 }
 
-/// Runs the command.
 pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;

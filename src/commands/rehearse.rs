@@ -40,7 +40,6 @@ struct Rehearsal {
     is_removed: bool,
 }
 
-/// The result of a rehearsal.
 struct RehearsalReport {
     is_done: bool,
     failed_in: Option<Phase>,

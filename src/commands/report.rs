@@ -21,7 +21,6 @@ use crate::program::subject::Unconfigured;
 /// The first bytes of every report.
 const START: &[u8] = b"{\n  \"dropscale_report\"";
 
-/// Adds the flag to the command `doctor`.
 pub fn add_flag(doctor: Command) -> Command {
     let help =
         "Write to this file how the API behaves in your account, without names, addresses or IDs. Needs only a token";

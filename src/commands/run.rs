@@ -28,7 +28,6 @@ use crate::sort::Sort;
 use crate::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_shell};
 use crate::text::escape;
 
-/// The arguments of `run`.
 #[derive(Debug, Clone, Args)]
 pub struct RunArgs {
     /// Names or IDs of droplets, or "unhealthy", separated by commas [default: all but guests]

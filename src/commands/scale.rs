@@ -24,7 +24,6 @@ use crate::scaling::{
 };
 use crate::worker::{ClusterController, Evaluation};
 
-/// The arguments of `up`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct UpArgs {
     /// Do not ask for confirmation. Required without a terminal
@@ -32,7 +31,6 @@ pub struct UpArgs {
     pub yes: bool,
 }
 
-/// The arguments of `down`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct DownArgs {
     /// Name or ID of the clone [default: one that does not serve, or the newest]
@@ -42,7 +40,6 @@ pub struct DownArgs {
     pub yes: bool,
 }
 
-/// The arguments of commands that change one droplet.
 #[derive(Debug, Clone, Args)]
 pub struct DropletArgs {
     /// Name or ID of the droplet
@@ -53,7 +50,6 @@ pub struct DropletArgs {
     pub yes: bool,
 }
 
-/// The arguments of `attach`.
 #[derive(Debug, Clone, Args)]
 pub struct AttachArgs {
     /// Name or ID of the droplet
@@ -67,7 +63,6 @@ pub struct AttachArgs {
     pub yes: bool,
 }
 
-/// The arguments of `scale`.
 #[derive(Debug, Clone, Args)]
 pub struct ScaleArgs {
     /// The number of droplets, including the base droplet, or a change such as +1 or -1

@@ -13,7 +13,6 @@ use crate::program::exit::{Exit, Failure};
 use crate::program::signals::Signals;
 use crate::simulator::{Scenario, ScenarioError, SharedWorld, http};
 
-/// The arguments of `simulate`.
 #[derive(Debug, Clone, Args)]
 pub struct SimulateArgs {
     /// Port on 127.0.0.1 [default: any free port]
@@ -33,7 +32,6 @@ impl From<ScenarioError> for Failure {
     }
 }
 
-/// Runs the command.
 pub async fn run(args: &SimulateArgs, console: Console) -> Result<Exit, Failure> {
     let scenario = Scenario::named_or_file(&args.scenario)?;
     let world = SharedWorld::new(&scenario, args.seed, Arc::new(SystemClock))?;

@@ -11,7 +11,6 @@ use crate::program::subject::Subject;
 use crate::ssh::{SshError, check_running};
 use crate::text::escape;
 
-/// The arguments of `ssh`.
 #[derive(Debug, Clone, Args)]
 pub struct SshArgs {
     /// Name or ID of any droplet of the account [default: the sickest of the cluster]

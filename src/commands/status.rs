@@ -20,7 +20,6 @@ use crate::program::session::Session;
 use crate::program::subject::Subject;
 use crate::worker::{Evaluation, Outage};
 
-/// The arguments of `status`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct StatusArgs {
     /// Refresh until stopped
@@ -28,7 +27,6 @@ pub struct StatusArgs {
     pub watch: bool,
 }
 
-/// Runs the command.
 pub async fn run(args: &StatusArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
     match subject {
         Subject::Cluster(session) => {

@@ -67,12 +67,10 @@ impl TextTable {
         self
     }
 
-    /// Adds a row.
     pub fn row(&mut self, cells: Vec<Cell>) {
         self.rows.push(cells);
     }
 
-    /// Returns the table as text.
     pub fn render(&self, style: Style) -> String {
         self.render_from(0, style)
     }
@@ -152,7 +150,6 @@ pub fn cost(cost: Cost) -> String {
     format!("{at_least}${:.2}/mo", cost.monthly)
 }
 
-/// Returns the text of `status`.
 #[must_use]
 pub fn status(
     StatusValues { evaluation, spec, policy, usage, command_flags }: StatusValues<'_>,
@@ -209,7 +206,6 @@ pub fn status(
     text
 }
 
-/// Describes the next limits.
 pub fn next_limits(policy: &Policy, observation: &Observation) -> Option<String> {
     let (at, limits) = policy.next_limits(observation)?;
     let is_soon = elapsed(observation.at, at.timestamp()) < Duration::from_secs(6 * 86_400);
@@ -341,7 +337,6 @@ fn health(member: &Member) -> Cell {
     }
 }
 
-/// Returns the text of `info`.
 #[must_use]
 pub fn info(config: &Config, token_origin: &str, observation: &Observation, style: Style) -> String {
     let missing = || "not found".to_owned();

@@ -20,7 +20,6 @@ use crate::program::options::OutputFormat;
 use crate::program::subject::Subject;
 use crate::ssh::{MAX_STREAMS, SshError};
 
-/// The arguments of `top`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct TopArgs {
     /// Without a terminal, print a sample every second until stopped
@@ -37,7 +36,6 @@ struct TopRow<'a> {
     anomalies: Vec<Anomaly>,
 }
 
-/// Runs the command.
 pub async fn run(args: &TopArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
     let observation = DropletChoice::read_cluster(&[], subject).await?;
     let mut sampler = Sampler::new(Arc::new(subject.config().ssh.clone()), Arc::new(SystemClock));

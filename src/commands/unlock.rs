@@ -14,7 +14,6 @@ use crate::program::options::OutputFormat;
 use crate::program::session::Session;
 use crate::scaling::{LOCK_USABLE_FOR, delete_tags};
 
-/// The arguments of `unlock`.
 #[derive(Debug, Clone, Default, Args)]
 pub struct UnlockArgs {
     /// Do not ask for confirmation. Required without a terminal

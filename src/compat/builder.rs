@@ -7,7 +7,6 @@ use crate::cluster::{Droplet, Image};
 use crate::setup::{Cluster, ClusterBuilder, Proposal, SetupError};
 use crate::worker::cancelled_by;
 
-/// Creates what a cluster needs.
 pub struct Builder<'a, C>(ClusterBuilder<'a>, PhantomData<&'a C>);
 
 impl<'a, C: Cloud> Builder<'a, C> {

@@ -13,7 +13,6 @@ use crate::release::Deployment;
 use crate::scaling::{Nonces, Operation, OperationState, Reporter};
 use crate::worker::{ClusterController, Driver, Evaluation, ReleaseEnd, cancelled_by};
 
-/// Controls one cluster.
 pub struct Controller<C>(ClusterController, PhantomData<Arc<C>>);
 
 impl<C: Cloud> Controller<C> {

@@ -12,7 +12,6 @@ use crate::observe::{ClusterObserver, MetricSelection, PastTraffic, Samples, rea
 pub struct Observer<C>(pub(super) ClusterObserver, PhantomData<Arc<C>>);
 
 impl<C: Cloud> Observer<C> {
-    /// An observer of this cluster.
     #[must_use]
     pub fn new(cloud: Arc<C>, spec: Arc<ClusterSpec>, selection: MetricSelection) -> Self {
         Self(ClusterObserver::new(cloud, spec, selection), PhantomData)

@@ -10,7 +10,6 @@ use crate::cluster::ClusterSpec;
 use crate::policy::Policy;
 use crate::scaling::{ClusterScaler, Nonces, Operation, OperationState, Order, Reporter, delete_each_tag};
 
-/// Runs operations on one cluster.
 pub struct Scaler<C>(ClusterScaler, PhantomData<Arc<C>>);
 
 impl<C> fmt::Debug for Scaler<C> {
@@ -20,7 +19,6 @@ impl<C> fmt::Debug for Scaler<C> {
 }
 
 impl<C: Cloud> Scaler<C> {
-    /// A scaler for this cluster.
     #[must_use]
     pub fn new(cloud: Arc<C>, spec: Arc<ClusterSpec>, policy: Arc<Policy>, nonces: Nonces) -> Self {
         Self(ClusterScaler::new(cloud, spec, policy, nonces), PhantomData)

@@ -33,12 +33,10 @@ static TIMING: Section = Section {
     doc: "Polling intervals and timeouts. The defaults suit most clusters.",
 };
 
-/// A configured cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClusterConfig {
     /// Identifies the droplets, the load balancer and the snapshot.
     pub spec: Arc<ClusterSpec>,
-    /// The scaling policy.
     pub policy: Arc<Policy>,
     /// Whether the terminal interface starts with autoscaling on.
     pub auto: bool,

@@ -20,15 +20,12 @@ struct DoctlConfig {
     access_token: Option<String>,
     /// The tokens of all other contexts.
     auth_contexts: BTreeMap<String, Option<String>>,
-    /// The current context.
     context: Option<String>,
 }
 
-/// A token from doctl's configuration.
 pub struct DoctlToken {
     /// The token, not yet checked.
     pub secret: SecretString,
-    /// The name of its context.
     pub context: String,
     /// The configuration file.
     pub path: PathBuf,

@@ -81,7 +81,6 @@ impl Environment {
         self.variables.contains_key(name) && self.variable(name).is_none()
     }
 
-    /// Returns the home folder.
     #[must_use]
     pub fn home(&self) -> Option<&Path> {
         self.home.as_deref()

@@ -59,9 +59,7 @@ pub enum Fallback {
 /// The description of a setting, for the documentation.
 #[derive(Debug, Clone, PartialEq)]
 pub struct FieldInfo {
-    /// Its table.
     pub section: &'static Section,
-    /// Its name.
     pub name: &'static str,
     /// Describes valid values: "a whole number from 1 to 1000".
     pub expects: String,

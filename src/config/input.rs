@@ -20,7 +20,6 @@ pub struct Setting {
     pub key: String,
     /// The value, without the quotes of TOML.
     pub value: String,
-    /// The origin of the value.
     pub origin: Origin,
 }
 

@@ -27,7 +27,6 @@ use crate::suggest::did_you_mean;
 
 pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
 
-/// A configuration.
 #[derive(Debug, Clone, PartialEq)]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct Config {
@@ -35,7 +34,6 @@ pub struct Config {
     pub clusters: Vec<ClusterConfig>,
     /// The index of the selected cluster. `None` if there are several and none had to be selected.
     pub chosen: Option<usize>,
-    /// The address of the API.
     pub api_url: ApiUrl,
     /// Whether all changes are forbidden.
     pub read_only: bool,

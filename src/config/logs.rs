@@ -6,7 +6,6 @@ use super::field::{Field, is_name};
 use crate::cluster::LogSource;
 use crate::suggest::did_you_mean;
 
-/// A table with one source.
 pub fn log_source(name: &'static str) -> Field<LogSource> {
     Field::new(name, "a table with either `units`, `files` or `command`", |value| parse(value))
         .example(Table::from_iter([("units".to_owned(), vec!["nginx", "shop"].into())]))

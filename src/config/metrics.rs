@@ -23,7 +23,6 @@ const ACCESS_KEYS: [&str; 2] = ["tenant", "ca_file"];
 const MAX_METRICS: usize = 10;
 const MAX_NAME_LENGTH: usize = 24;
 
-/// One of the user's metrics.
 pub struct ConfiguredMetric {
     pub metric: Metric,
     pub target: f64,

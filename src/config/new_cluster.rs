@@ -26,15 +26,12 @@ const JOB_EXAMPLES: [(&str, &str); 4] = [
 /// A cluster to add to the configuration.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NewCluster {
-    /// Its name.
     pub name: String,
-    /// The tag of its droplets.
     pub tag: String,
     /// The base droplet's name or id.
     pub base_droplet: String,
     /// The snapshot's name or id.
     pub snapshot: String,
-    /// The prefix of clone names.
     pub clone_prefix: String,
     /// The load balancer's name or id. Empty if there is none.
     pub load_balancer: String,
@@ -49,7 +46,6 @@ pub struct NewCluster {
 }
 
 impl NewCluster {
-    /// Returns the table of this cluster.
     #[must_use]
     pub fn table(&self) -> String {
         let text = |key: &str, value: &str| format!("{key} = {}", Value::from(value));

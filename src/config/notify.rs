@@ -30,14 +30,12 @@ pub enum NotifyEvent {
     ReleaseProblem,
     /// Many responses are server errors.
     ServerErrors,
-    /// A disk is nearly full.
     DiskFull,
     /// One of the other events is over.
     Recovered,
 }
 
 impl NotifyEvent {
-    /// All events.
     pub const ALL: [Self; 10] = [
         Self::AtMaximum,
         Self::CannotScale,
@@ -109,7 +107,6 @@ impl fmt::Debug for SecretUrl {
     }
 }
 
-/// The receiver of notifications.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Receiver {
     /// Gets each notification as JSON.
@@ -137,9 +134,7 @@ impl fmt::Display for Receiver {
 /// A receiver and the events that it is notified of.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Notify {
-    /// The receiver.
     pub receiver: Receiver,
-    /// The events.
     pub events: Vec<NotifyEvent>,
 }
 

@@ -10,9 +10,7 @@ use crate::sort::Sort;
 /// A place in a file. Lines and columns start at 1.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// The path of the file.
     pub file: Arc<str>,
-    /// The line.
     pub line: usize,
     /// The column, in characters.
     pub column: usize,
@@ -24,16 +22,12 @@ impl fmt::Display for Place {
     }
 }
 
-/// The origin of a value.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Origin {
-    /// The configuration file.
     File(Place),
-    /// This environment variable.
     Variable(String),
     /// This flag on the command line.
     Flag(&'static str),
-    /// The default.
     Default,
 }
 
@@ -92,7 +86,6 @@ impl ConfigErrors {
         Self(problems)
     }
 
-    /// Returns the mistakes.
     #[must_use]
     pub fn errors(&self) -> &[ConfigError] {
         &self.0

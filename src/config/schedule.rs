@@ -36,7 +36,6 @@ pub fn time_zone(name: &'static str) -> Field<Option<TimeZone>> {
     })
 }
 
-/// The field for the entries.
 pub fn schedule(name: &'static str, zone: TimeZone) -> Field<Vec<ScheduleEntry>> {
     tables(name, "a list of entries such as { at = \"Mon-Fri 08:00\", min = 4 }", move |value| {
         parse_entry(value, &zone)

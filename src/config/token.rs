@@ -42,18 +42,10 @@ pub enum TokenError {
     },
     /// The file cannot be read.
     #[error("cannot read the token file {path}: {error}")]
-    Unreadable {
-        /// The file.
-        path: PathBuf,
-        /// The reason.
-        error: String,
-    },
+    Unreadable { path: PathBuf, error: String },
     /// The text cannot be a token.
     #[error("{origin} does not contain a valid token. A token is one word, such as dop_v1_ and 64 letters and digits")]
-    Malformed {
-        /// The origin of the text.
-        origin: String,
-    },
+    Malformed { origin: String },
     /// doctl's configuration has no such token.
     #[error("{0}")]
     Doctl(String),

@@ -77,7 +77,6 @@ impl When {
         Ok(Self { form: TimeForm::Words(words), note: None })
     }
 
-    /// Returns the duration, if it is one.
     pub fn duration(&self) -> Option<std::time::Duration> {
         if let TimeForm::Moment(Moment::After(duration)) = self.form { Some(duration) } else { None }
     }

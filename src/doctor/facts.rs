@@ -29,15 +29,12 @@ pub struct Program {
 /// Everything that the checks need.
 #[derive(Debug, Clone)]
 pub struct Facts<'a> {
-    /// The cluster, as configured.
     pub spec: &'a ClusterSpec,
     /// When to scale, as configured.
     pub policy: &'a Policy,
-    /// The cluster as it is.
     pub observation: &'a Observation,
     /// What the terminal interface reports too.
     pub findings: &'a [Finding],
-    /// This program and its token.
     pub program: Program,
     /// All droplets of the account. Empty if they are unknown.
     pub account: Vec<Droplet>,

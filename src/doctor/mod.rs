@@ -57,9 +57,7 @@ pub enum Topic {
 pub struct Diagnosis {
     /// How important it is.
     pub level: Level,
-    /// What it is about.
     pub about: Topic,
-    /// What is wrong.
     pub problem: String,
     /// What follows from it. Empty if the problem says it.
     pub consequence: String,
@@ -79,7 +77,6 @@ pub struct Diagnosis {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Fix {
-    /// Deletes the tag.
     DeleteTag,
     /// Finishes or undoes the operation.
     Recover,

@@ -41,7 +41,6 @@ pub enum Step {
     Health,
     /// Leaving the load balancer.
     Detach,
-    /// The shutdown.
     Shutdown,
     /// From the request to delete the droplet until it is gone.
     Delete,
@@ -158,9 +157,7 @@ pub fn measure_phases<'a>(
 /// A timeout in the configuration, compared with what it is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timeout {
-    /// The name of the setting.
     pub setting: &'static str,
-    /// Its value.
     pub configured: Duration,
     /// How much of it was needed.
     pub needed: Duration,

@@ -10,7 +10,6 @@ use crate::findings::Level;
 /// Actions that change what is on a droplet's disk, or what runs on it.
 const CHANGING_ACTIONS: [&str; 4] = ["rebuild", "restore", "resize", "change_kernel"];
 
-/// A problem with the snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum SnapshotFault {
     /// It is not available where clones are created.

@@ -9,7 +9,6 @@ pub const SCOPES: &str = "droplet:read droplet:create droplet:update droplet:del
                           load_balancer:read load_balancer:update image:read snapshot:read monitoring:read vpc:read \
                           ssh_key:read regions:read sizes:read account:read";
 
-/// The token lacks scopes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MissingScopes(pub Vec<&'static str>);
 
@@ -32,7 +31,6 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
 }
 
 impl MissingScopes {
-    /// Explains the problem.
     #[must_use]
     pub fn explain(&self) -> Diagnosis {
         let Self(missing) = self;

@@ -24,11 +24,9 @@ pub enum Level {
 /// Something that is wrong with a cluster or one of its droplets.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Finding {
-    /// The problem.
     pub kind: FindingKind,
     /// The droplet, unless the finding is about the whole cluster.
     pub droplet: Option<DropletId>,
-    /// The droplet's name.
     pub name: String,
     /// The droplet's price per month, if known.
     pub price: Option<f64>,
@@ -55,7 +53,6 @@ impl Finding {
         Self { kind, droplet: None, name: String::new(), price: None, command: None, is_removable: false }
     }
 
-    /// A finding about a droplet.
     #[must_use]
     pub fn for_droplet(kind: FindingKind, droplet: &Droplet, is_removable: bool) -> Self {
         let price = droplet.size.price.map(|price| price.monthly);
@@ -77,7 +74,6 @@ impl Finding {
         }
     }
 
-    /// Its importance.
     #[must_use]
     pub fn level(&self) -> Level {
         match &self.kind {

@@ -17,7 +17,6 @@ pub enum FindingKind {
     TooManyDroplets {
         /// How many there are.
         count: usize,
-        /// The maximum.
         max: usize,
         /// How many of them dropscale did not create.
         guests: usize,
@@ -26,47 +25,32 @@ pub enum FindingKind {
     MassFailure(MassFailure),
     /// Many responses are server errors.
     ServerErrors {
-        /// Their share.
         percent: f64,
         /// The version that was released within the last hour, if it can be taken back.
         released: Option<String>,
     },
     /// The droplet's disk is nearly full.
-    DiskFull {
-        /// Its usage.
-        percent: f64,
-    },
+    DiskFull { percent: f64 },
     /// `reboot` or `run --rolling` was interrupted, so the droplet may be out of service.
     LeftOut,
     /// Several droplets have the same name.
     DuplicateName {
-        /// The name.
         name: String,
         /// How many droplets have it.
         count: usize,
     },
     /// The load balancer has droplets that are not in the cluster.
-    DropletsOutsideCluster {
-        /// The droplets.
-        droplets: Vec<DropletId>,
-    },
+    DropletsOutsideCluster { droplets: Vec<DropletId> },
     /// A firewall protects the base droplet, but not its clones.
     FirewallGap {
-        /// The firewall's name.
         name: String,
         /// Whether it protects clones until they leave the load balancer.
         protects_serving: bool,
     },
     /// A scaling marker is dated in the future and ignored.
-    FutureMarker {
-        /// Its date.
-        at: Timestamp,
-    },
+    FutureMarker { at: Timestamp },
     /// A backoff ends later than any backoff can, and is ignored.
-    InvalidBackoff {
-        /// Its end.
-        until: Timestamp,
-    },
+    InvalidBackoff { until: Timestamp },
     /// A user has paused autoscaling.
     Paused {
         /// The rest of the pause.
@@ -74,7 +58,6 @@ pub enum FindingKind {
     },
     /// A user has set other limits for a while.
     TemporaryLimits {
-        /// The limits.
         limits: Limits,
         /// Their end, in the time zone of the configuration.
         until: String,
@@ -90,7 +73,6 @@ pub enum FindingKind {
     },
     /// Another machine scales the cluster with other limits.
     OtherLimits {
-        /// The machine.
         host: String,
         /// Its minimum and maximum.
         limits: (usize, usize),
@@ -106,7 +88,6 @@ pub enum FindingKind {
     Release(ReleaseFinding),
     /// A release replaces clones.
     Releasing {
-        /// The name of its snapshot.
         snapshot: String,
         /// How many clones have been created from it.
         new: usize,
@@ -144,10 +125,7 @@ pub enum FindingKind {
     /// The droplet was only partly removed.
     PartlyRemoved,
     /// The droplet has the tag of an operation, but dropscale did not create it.
-    ForeignOperationTag {
-        /// The tag.
-        tag: String,
-    },
+    ForeignOperationTag { tag: String },
     /// The droplet is powered off.
     Off,
     /// The droplet has not become active in time.
@@ -163,10 +141,7 @@ pub enum FindingKind {
     /// The base droplet serves, and runs another version than the one in use.
     BaseNotReplaced,
     /// The load balancer sends requests to the clone, but it has lost the cluster's tag.
-    Untagged {
-        /// The tag.
-        tag: String,
-    },
+    Untagged { tag: String },
     /// The droplet fails the load balancer's health check.
     Unhealthy,
     /// The droplet fails `clone.check`, in a cluster without a load balancer.

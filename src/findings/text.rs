@@ -38,13 +38,11 @@ pub fn group_findings<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Ve
 }
 
 impl FindingGroup<'_> {
-    /// Its importance.
     #[must_use]
     pub fn level(&self) -> Level {
         self.0[0].level()
     }
 
-    /// The findings.
     #[must_use]
     pub fn findings(&self) -> &[&Finding] {
         &self.0

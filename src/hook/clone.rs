@@ -19,7 +19,6 @@ pub(crate) const WAIT_FOR_CLOUD_INIT: &str = "cloud-init status --wait";
 /// A clone whose last words are read. Clusters of different accounts can have the same name, so it names its account.
 #[derive(Debug, Clone)]
 pub struct FailedClone {
-    /// The clone.
     pub droplet: Droplet,
     /// The ID of its account, if the token may read that.
     pub account: Option<String>,
@@ -59,7 +58,6 @@ impl HookCommand {
 /// The programs of a cluster that `CloneSpec` cannot hold. Of a check or drain command on the droplet, it only has the name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CloneHooks {
-    /// `clone.prepare`.
     pub prepare: Option<Preparation>,
     /// `clone.check`, if it runs on the droplet.
     pub remote_check: Option<String>,
@@ -72,7 +70,6 @@ pub struct CloneHooks {
 /// What makes a new clone ready for its check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Preparation {
-    /// The program.
     pub command: HookCommand,
     /// The longest time for it, including the wait for the first login.
     pub timeout: Duration,
@@ -81,9 +78,7 @@ pub struct Preparation {
 /// One run of a program for a droplet.
 #[derive(Debug, Clone)]
 pub struct CloneCall {
-    /// The program.
     pub command: HookCommand,
-    /// The droplet.
     pub droplet: Droplet,
     /// The longest time that it is waited for.
     pub limit: Duration,

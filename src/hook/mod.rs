@@ -19,7 +19,6 @@ pub(crate) use self::process::{is_executable, program_name, run_here};
 use crate::cluster::{ClusterSpec, Droplet, Nonce};
 use crate::text::clean;
 
-/// One run of a program.
 #[derive(Debug, Clone)]
 pub struct HookCall {
     /// The program and its arguments.
@@ -77,7 +76,6 @@ impl HookError {
 /// How a program has ended, and the end of what it has written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HookEnd {
-    /// Whether it has succeeded.
     pub result: Result<(), HookError>,
     /// Its standard output.
     pub stdout: String,

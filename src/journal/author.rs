@@ -10,7 +10,6 @@ use crate::scaling::host_name;
 pub struct Author {
     /// The user's name, if known.
     pub user: Option<String>,
-    /// The machine.
     pub host: Option<String>,
     /// The process id.
     pub pid: u32,

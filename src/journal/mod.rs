@@ -31,7 +31,6 @@ use crate::scaling::{Operation, OperationState, Order, OutputRecorder, Reporter}
 /// The state folder of the systemd unit.
 pub(crate) const SERVICE_FOLDER: &str = "/var/lib/dropscale";
 
-/// The journal of one cluster.
 #[derive(Clone)]
 pub struct Journal {
     cluster: String,

@@ -13,7 +13,6 @@ const LINE_START: &str = "{\"journal\":";
 /// Files are rotated long before this length, so the rest is damage.
 const MAX_READ_BYTES: u64 = 16 << 20;
 
-/// The contents of a journal.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Contents {
     /// The records, oldest first.

@@ -15,7 +15,6 @@ const VERSION: u32 = 1;
 /// The phase of the notes that have the output of `clone.prepare`.
 pub(super) const OUTPUT_PHASE: &str = "prepare";
 
-/// The kinds of records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RecordKind {
@@ -27,7 +26,6 @@ pub enum RecordKind {
     PhaseEnded,
     /// Something happened within a phase, such as a temporary error.
     Note,
-    /// An operation ended.
     Ended,
     /// An event of a newer version.
     #[serde(other)]
@@ -46,9 +44,7 @@ pub struct Record {
     /// The id of the account, if it was known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub account: Option<String>,
-    /// The kind of record.
     pub event: RecordKind,
-    /// The author.
     #[serde(default)]
     pub who: Author,
     /// The id of the operation, as in its tags.
@@ -57,16 +53,13 @@ pub struct Record {
     /// The kind of operation, such as `up`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
-    /// The reason for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The droplet, if it is only one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub droplet: Option<u64>,
-    /// The names of the droplets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub droplet_name: Option<String>,
-    /// The phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<String>,
     /// The duration of the phase or the operation.

@@ -14,14 +14,11 @@ use crossterm::event::KeyEvent;
 pub use key::Key;
 pub use overrides::KeyOverride;
 
-/// What receives the keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyContext {
-    /// A page.
     Page,
     /// A list in front of the page, or a text that is only read.
     List,
-    /// A dialog with buttons.
     Dialog,
     /// A text field. Keys without an action type text.
     Text,

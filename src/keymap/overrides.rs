@@ -13,10 +13,8 @@ use super::{Binding, Key, KeyAction, KeyContext, Keymap};
 /// old configurations keep working.
 const FIRST_CONFIRMED: [&str; 3] = ["scale_up", "scale_down", "auto"];
 
-/// New keys for an action.
 #[derive(Debug, Clone, PartialEq)]
 pub struct KeyOverride {
-    /// The name of the action.
     pub name: &'static str,
     /// Its keys. Without any, the action is only available in the command palette.
     pub keys: Vec<Key>,
@@ -27,7 +25,6 @@ pub struct KeyOverride {
 /// A key that cannot be bound to an action.
 #[derive(Debug, Clone, PartialEq)]
 pub struct KeyConflict {
-    /// The name of the action.
     pub name: &'static str,
     key: Key,
     reason: ConflictReason,

@@ -58,7 +58,6 @@ pub struct ProbeParser {
 }
 
 impl ProbeParser {
-    /// Returns the request for this second.
     pub fn request(&mut self, second: i64) -> String {
         // All droplets list their programs in the same seconds.
         let needs_scan =

@@ -16,7 +16,6 @@ const MIN_MISSED_AGE_S: f64 = 60.0;
 const NOTABLE_CPU_PERCENT: f64 = 2.0;
 const NOTABLE_BYTES: f64 = 30e6;
 
-/// A program on all droplets.
 pub struct ProgramTotal<'a> {
     pub name: &'a str,
     /// The names of the droplets that run it.

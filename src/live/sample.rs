@@ -11,7 +11,6 @@ use crate::sort::Sort;
 /// The time between two lists of programs. They cost more than the rest, and are hard to read if they change each second.
 pub const SCAN_INTERVAL_S: i64 = 4;
 
-/// A number in a sample.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Gauge {
     Cpu,

@@ -25,7 +25,6 @@ const MAX_REPORTS: usize = 1024;
 pub struct LogBatch {
     /// The lines, the oldest first. Those of a slow droplet can be older than the last batch.
     pub lines: Vec<LogLine>,
-    /// The notices with their droplets.
     pub notices: Vec<(Arc<LogOrigin>, LogNotice)>,
     /// The number of droplets whose past is still missing.
     pub pending: usize,

@@ -75,7 +75,6 @@ pub enum LogEnd {
 pub struct LogOrigin {
     /// Its name, safe to print.
     pub name: String,
-    /// Its ID.
     pub id: DropletId,
 }
 
@@ -98,7 +97,6 @@ pub struct LogLine {
     pub source: String,
     /// Whether it reports a problem.
     pub severity: Severity,
-    /// The message.
     pub text: String,
 }
 
@@ -107,7 +105,6 @@ pub struct LogLine {
 pub enum LogReport {
     /// The lines that existed at the time of the connection, the oldest first.
     Past(Vec<LogLine>),
-    /// A new line.
     Line(LogLine),
     /// Anything else.
     Notice(LogNotice),
@@ -128,7 +125,6 @@ impl LogSink {
         let _ = self.reports.send((Arc::clone(&self.origin), report)).await;
     }
 
-    /// Sends a notice.
     pub async fn notify(&self, notice: LogNotice) {
         self.send(LogReport::Notice(notice)).await;
     }

@@ -11,9 +11,7 @@ use super::formats::{LEVEL_NAMES, LEVELS, STATUSES, without_colors};
 pub enum Severity {
     /// No problem.
     Info,
-    /// A warning.
     Warning,
-    /// An error.
     Error,
 }
 

@@ -23,7 +23,6 @@ pub(crate) const OUTAGE_PATIENCE: Duration = Duration::from_secs(300);
 pub struct Checked {
     /// The newest result.
     pub health: Health,
-    /// Its time.
     pub at: Timestamp,
     /// The start of the current failure; `None` if it does not fail.
     pub failing_since: Option<Timestamp>,
@@ -70,7 +69,6 @@ impl HealthChecks {
         }
     }
 
-    /// Returns the results of a droplet.
     pub fn results(&self, droplet: &Droplet) -> Option<&Series> {
         names(droplet).find_map(|name| self.results.get(&name))
     }

@@ -13,11 +13,26 @@ use crate::cluster::{
 #[derive(Debug, Clone, PartialEq)]
 pub enum Job {
     /// The series of a droplet from which these metrics are calculated.
-    Droplet { id: DropletId, metrics: Vec<Metric>, series: &'static [DropletSeries], window: Window, span: Span },
-    /// A series of the load balancer.
-    LoadBalancer { id: LoadBalancerId, metric: Metric, series: LoadBalancerSeries, window: Window, span: Span },
-    /// The load balancer's health checks.
-    Health { id: LoadBalancerId, window: Window, span: Span, serving: Vec<DropletId> },
+    Droplet {
+        id: DropletId,
+        metrics: Vec<Metric>,
+        series: &'static [DropletSeries],
+        window: Window,
+        span: Span,
+    },
+    LoadBalancer {
+        id: LoadBalancerId,
+        metric: Metric,
+        series: LoadBalancerSeries,
+        window: Window,
+        span: Span,
+    },
+    Health {
+        id: LoadBalancerId,
+        window: Window,
+        span: Span,
+        serving: Vec<DropletId>,
+    },
 }
 
 /// The part of a series to fetch.
@@ -36,7 +51,6 @@ impl Span {
     pub const ALL: [Self; 2] = [Self::Recent, Self::Past];
 }
 
-/// The response to a job.
 #[derive(Debug, Default)]
 pub struct Fetched {
     droplet: Vec<(DropletSeries, Vec<LabelledSeries>)>,
@@ -87,7 +101,6 @@ impl Job {
         }
     }
 
-    /// Returns the number of requests.
     pub fn requests(&self) -> f64 {
         match self {
             Self::Droplet { series, .. } => series.len() as f64,

@@ -168,7 +168,6 @@ impl ClusterObserver {
         requests.forget_before(before(FORECAST_RANGE + needed));
     }
 
-    /// Returns the past load.
     fn calculate_load(&self, observation: &Observation) -> Vec<LoadSample> {
         let (now, step) = (observation.at, self.spec.timing.metrics_step);
         let before = |duration| now.checked_sub(duration).unwrap_or(now);

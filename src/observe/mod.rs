@@ -64,7 +64,6 @@ pub use crate::compat::{Observer, read_past_traffic};
 /// Requests for metrics that run in parallel. With fewer, the first refresh of a cluster would take many round trips.
 const PARALLEL_REQUESTS: usize = 48;
 
-/// The metrics to fetch.
 #[derive(Debug, Clone, Default)]
 pub struct MetricSelection {
     /// Metrics that decisions depend on.
@@ -108,7 +107,6 @@ pub(crate) struct ClusterObserver {
 }
 
 impl ClusterObserver {
-    /// An observer of this cluster.
     #[must_use]
     pub fn new(cloud: Arc<dyn DynCloud>, spec: Arc<ClusterSpec>, selection: MetricSelection) -> Self {
         Self {

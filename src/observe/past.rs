@@ -23,7 +23,6 @@ const MAX_WINDOWS: u32 = 38;
 /// The number of droplets whose CPU usage is read.
 const MEASURED_DROPLETS: usize = 5;
 
-/// The traffic of past days.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct PastTraffic {
     /// Requests per second at the load balancer.

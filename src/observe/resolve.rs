@@ -23,11 +23,8 @@ const RELEASE_CACHE_DURATION: Duration = Duration::from_secs(120);
 /// The resources that the configuration names.
 #[derive(Debug, Clone, Default)]
 pub struct Resolved {
-    /// The load balancer.
     pub load_balancer: Option<LoadBalancer>,
-    /// The configured snapshot.
     pub snapshot: Option<Image>,
-    /// All snapshots.
     pub snapshots: Arc<[Image]>,
     /// All firewalls, if the token may read them.
     pub firewalls: Vec<Firewall>,

@@ -174,7 +174,6 @@ impl Samples {
         self.revision
     }
 
-    /// The samples of each droplet.
     #[must_use]
     pub fn droplets(&self) -> &BTreeMap<DropletId, BTreeMap<Metric, Series>> {
         &self.droplets

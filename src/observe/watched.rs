@@ -51,7 +51,6 @@ pub struct MetricBatch {
     pub is_cut_short: bool,
 }
 
-/// The responses to a batch.
 pub struct MetricResponses(Vec<(SeriesKey, Window, Job, Result<Fetched, CloudError>)>);
 
 impl MetricBatch {

@@ -54,7 +54,6 @@ pub enum Vote {
 /// A metric compared with its thresholds.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Rule {
-    /// The metric.
     pub metric: Metric,
     /// Its mean over the serving droplets, if known.
     pub value: Option<f64>,
@@ -125,9 +124,7 @@ pub struct Projected {
 /// How many droplets a metric needs to stay at its target.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Need {
-    /// The metric.
     pub metric: Metric,
-    /// Its target.
     pub target: f64,
     /// Its mean in the newest sample.
     pub value: f64,
@@ -187,7 +184,6 @@ impl Need {
 pub enum Reason {
     /// These metrics have crossed their scale-up thresholds.
     Busy {
-        /// The metrics.
         metrics: Vec<Metric>,
     },
     /// All metrics have crossed their scale-down thresholds.
@@ -196,7 +192,6 @@ pub enum Reason {
     Between,
     /// Only some metrics have crossed their scale-down thresholds.
     NotAllCalm {
-        /// Metrics that have.
         calm: Vec<Metric>,
         /// Metrics that have not.
         others: Vec<Metric>,
@@ -218,19 +213,15 @@ pub enum Reason {
     },
     /// Fewer droplets are serving than the minimum.
     BelowMinimum {
-        /// The minimum.
         min: usize,
     },
     /// There are more droplets than the maximum.
     AboveMaximum {
-        /// The maximum.
         max: usize,
     },
     /// A clone has failed its health check for too long.
     Unhealthy {
-        /// The clone.
         droplet: DropletId,
-        /// Its name.
         name: String,
         /// For how long it has failed.
         #[serde(rename = "failing_for_s", serialize_with = "in_seconds")]
@@ -250,7 +241,6 @@ pub enum Reason {
         /// When the samples should have arrived at the latest.
         until: Timestamp,
     },
-    /// No threshold is set.
     NoThresholds,
     /// No droplet is serving.
     NoneServing,

@@ -14,7 +14,6 @@ pub(super) fn fresh_reading(member: &Member, metric: Metric, now: Timestamp, pol
     member.readings.get(&metric).copied().filter(|reading| reading.age(now) <= policy.stale_after)
 }
 
-/// Compares a metric with its thresholds.
 pub(super) fn compare_with_thresholds(metric: Metric, observation: &Observation, policy: &Policy) -> Rule {
     let now = observation.at;
     let population = observation.serving().count();

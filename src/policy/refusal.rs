@@ -14,10 +14,8 @@ use crate::cluster::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, thiserror::Error)]
 #[serde(rename_all = "snake_case", tag = "reason")]
 pub enum Refusal {
-    /// The maximum is reached.
     #[error("{}", at_maximum(*max, *off))]
     AtMaximum {
-        /// The maximum.
         max: usize,
         /// How many of the droplets are powered off.
         off: usize,
@@ -30,12 +28,8 @@ pub enum Refusal {
         /// Whether the prices of all droplets are known.
         is_price_known: bool,
     },
-    /// The minimum is reached.
     #[error("the minimum of {} is reached", plural(*min, "serving droplet"))]
-    AtMinimum {
-        /// The minimum.
-        min: usize,
-    },
+    AtMinimum { min: usize },
     /// There is no clone that may be removed.
     #[error("no clone can be removed{}", guests_stay(*guests))]
     NoClone {
@@ -47,20 +41,9 @@ pub enum Refusal {
     MassFailure(MassFailure),
     /// This droplet may not be removed.
     #[error("{name} is not removed: {why}")]
-    NotRemovable {
-        /// The droplet's name.
-        name: String,
-        /// The reason.
-        why: NotRemovable,
-    },
-    /// This droplet is not changed.
+    NotRemovable { name: String, why: NotRemovable },
     #[error("{name} is not changed: {why}")]
-    NotChanged {
-        /// The droplet's name.
-        name: String,
-        /// The reason.
-        why: NotChanged,
-    },
+    NotChanged { name: String, why: NotChanged },
     /// A release cannot start or continue.
     #[error("{0}")]
     NotReleased(NotReleased),
@@ -72,10 +55,7 @@ pub enum Refusal {
     },
     /// Enough clones are being created already, or as many as possible.
     #[error("clones are still being created ({})", short_list(droplets, String::clone))]
-    BeingCreated {
-        /// Their names.
-        droplets: Vec<String>,
-    },
+    BeingCreated { droplets: Vec<String> },
     /// Something that the operation needs is missing.
     #[error("{problem}")]
     Incomplete {
@@ -84,28 +64,19 @@ pub enum Refusal {
     },
     /// The snapshot is not available in the clone's region.
     #[error("the snapshot {snapshot:?} is not in region {region}: transfer it there first")]
-    SnapshotElsewhere {
-        /// The snapshot's name.
-        snapshot: String,
-        /// The clone's region.
-        region: String,
-    },
+    SnapshotElsewhere { snapshot: String, region: String },
     /// The load balancer lists its droplets by id and has as many as it can.
     #[error(
         "the load balancer {name:?} has {count} droplets, the most it can list by ID: let it select droplets by tag"
     )]
     LoadBalancerFull {
-        /// Its name.
         name: String,
         /// How many droplets it has.
         count: usize,
     },
     /// The account's limit is reached.
     #[error("the account's limit of {limit} droplets is reached: ask DigitalOcean to raise it")]
-    DropletLimit {
-        /// The limit.
-        limit: u64,
-    },
+    DropletLimit { limit: u64 },
     /// Another operation runs on the cluster.
     #[error("another operation is running on this cluster{}", holder(host.as_deref(), *lock_expires_in))]
     InFlight {
@@ -151,20 +122,10 @@ pub enum Refusal {
     },
     /// The minimum would be above the maximum.
     #[error("the minimum of {min} is above the maximum of {max}")]
-    ContradictoryLimits {
-        /// The minimum.
-        min: usize,
-        /// The maximum.
-        max: usize,
-    },
+    ContradictoryLimits { min: usize, max: usize },
     /// A reboot or a rolling command would take out droplets that the minimum needs.
     #[error("without {droplets}, fewer than the minimum of {min} would serve. {}", make_room(*min))]
-    NoneToSpare {
-        /// Their names.
-        droplets: String,
-        /// The minimum.
-        min: usize,
-    },
+    NoneToSpare { droplets: String, min: usize },
     /// Nothing tells when a clone has finished its jobs.
     #[error("without `clone.drain`, removing a clone could interrupt its jobs: set it in the configuration")]
     NoDrainCommand,
@@ -173,10 +134,7 @@ pub enum Refusal {
         "removals have stopped, because {} did not drain: see `dropscale doctor`",
         short_list(droplets, String::clone)
     )]
-    DrainStuck {
-        /// Their names.
-        droplets: Vec<String>,
-    },
+    DrainStuck { droplets: Vec<String> },
     /// The base droplet alone would serve another version.
     #[error("one clone stays, because the base droplet runs another version")]
     LastOfVersion,
@@ -439,7 +397,6 @@ fn holder(host: Option<&str>, lock_expires_in: Option<Duration>) -> String {
     if all.is_empty() { String::new() } else { format!(" ({})", all.join("; ")) }
 }
 
-/// Joins the titles of metrics.
 pub(super) fn titles(metrics: &[Metric]) -> String {
     metrics.iter().map(|metric| metric.title()).collect::<Vec<_>>().join(", ")
 }

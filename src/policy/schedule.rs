@@ -14,9 +14,7 @@ use crate::sort::Sort;
 /// The minimum and maximum number of droplets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Limits {
-    /// The minimum.
     pub min: usize,
-    /// The maximum.
     pub max: usize,
 }
 
@@ -40,7 +38,6 @@ pub struct ScheduleEntry {
     pub max: Option<usize>,
 }
 
-/// The period of an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SchedulePeriod {
     /// From a time of certain weekdays until the next weekly entry starts, even on another day.
@@ -51,12 +48,7 @@ pub enum SchedulePeriod {
         time: Time,
     },
     /// Between two dates. This takes precedence over weekly entries.
-    Dates {
-        /// The start.
-        from: DateTime,
-        /// The end.
-        until: DateTime,
-    },
+    Dates { from: DateTime, until: DateTime },
 }
 
 impl fmt::Display for Limits {

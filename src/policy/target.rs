@@ -36,7 +36,6 @@ const SATURATED_CPU: f64 = 95.0;
 /// The estimated load of a saturated cluster, as a multiple of the measured load.
 const HIDDEN_LOAD: f64 = 1.5;
 
-/// What the targets ask for.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TargetRecommendation {
     /// The desired number of serving droplets, regardless of limits.

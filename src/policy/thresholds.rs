@@ -18,7 +18,6 @@ pub enum ScalingMode {
     /// Scale up and down.
     #[default]
     Auto,
-    /// Only scale up.
     UpOnly,
     /// Only report what it would do.
     Advise,

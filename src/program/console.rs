@@ -22,7 +22,6 @@ pub struct Console {
     pub format: OutputFormat,
     /// Writes documents as YAML instead of JSON.
     is_yaml: bool,
-    /// The style of text.
     pub style: Style,
     /// Whether there is a terminal to ask for confirmation on.
     pub can_ask: bool,
@@ -35,7 +34,6 @@ pub struct Console {
 /// The messages that are printed to standard error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd)]
 enum Messages {
-    /// Only errors.
     Errors,
     /// Also notes and warnings.
     Notes,
@@ -72,7 +70,6 @@ pub enum Ink {
 }
 
 impl Style {
-    /// Colours text.
     #[must_use]
     pub fn paint(self, ink: Ink, text: &str) -> String {
         let code = match ink {
@@ -154,7 +151,6 @@ impl Console {
         Self { printer: Printer::start(Stream::write).ok(), ..self }
     }
 
-    /// Prints with this printer.
     #[must_use]
     pub fn with_printer(self, printer: &'static Printer) -> Self {
         Self { printer: Some(printer), ..self }
@@ -175,7 +171,6 @@ impl Console {
         }
     }
 
-    /// Writes text to a stream.
     pub fn output(self, stream: Stream, text: &str) -> io::Result<()> {
         let text = if self.style.ascii { text_to_ascii(text) } else { text.to_owned() };
         match self.printer {
@@ -190,7 +185,6 @@ impl Console {
         self.print_to(Stream::Out, text)
     }
 
-    /// Like [`Self::print`], to this stream.
     pub fn print_to(self, stream: Stream, text: &str) -> Result<(), Failure> {
         match self.output(stream, text) {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
@@ -203,7 +197,6 @@ impl Console {
         Ok(self.output(Stream::Out, text)?)
     }
 
-    /// Prints a document.
     pub fn document(self, document: &Value) -> Result<(), Failure> {
         self.print(&self.encode(if self.is_yaml { to_yaml(document) } else { pretty(document) }))
     }
@@ -252,7 +245,6 @@ impl Console {
         }
     }
 
-    /// Prints a warning.
     pub fn warn(self, text: &str) {
         self.note(&format!("{}warning: {text}", Stream::Err.priority(Level::WARN)));
     }

@@ -37,17 +37,14 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// A failed command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// The exit code.
     pub exit: Exit,
     /// The cause and what to do. `None` if the output is closed.
     pub message: Option<String>,
 }
 
 impl Failure {
-    /// A failure with its message.
     pub fn new(exit: Exit, message: impl Into<String>) -> Self {
         Self { exit, message: Some(message.into()) }
     }

@@ -62,12 +62,10 @@ fn readings<'a>(readings: impl Iterator<Item = (Metric, &'a Reading)>) -> Value 
     named(readings.map(|(metric, reading)| (metric, json!({ "value": number(reading.value), "at": reading.at }))))
 }
 
-/// The values that `status` shows.
 #[derive(Debug, Clone, Copy)]
 pub struct StatusValues<'a> {
     /// The cluster and the decision.
     pub evaluation: &'a Evaluation,
-    /// The cluster's configuration.
     pub spec: &'a ClusterSpec,
     /// The configured scaling policy.
     pub policy: &'a Policy,
@@ -77,7 +75,6 @@ pub struct StatusValues<'a> {
     pub command_flags: &'a ClusterFlags,
 }
 
-/// The document of `status`.
 #[must_use]
 pub fn status(StatusValues { evaluation, spec, policy, usage, command_flags }: StatusValues<'_>) -> Value {
     let Evaluation { observation, decision, findings, .. } = evaluation;
@@ -128,7 +125,6 @@ pub fn status(StatusValues { evaluation, spec, policy, usage, command_flags }: S
     })
 }
 
-/// The next limits, or null.
 #[must_use]
 pub fn next_limits(policy: &Policy, observation: &Observation) -> Value {
     let next = policy.next_limits(observation);

@@ -39,7 +39,6 @@ pub struct Global {
     pub log_file: Option<PathBuf>,
 }
 
-/// The values of `--output`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Output {
     /// Human-readable text.
@@ -52,7 +51,6 @@ pub enum Output {
     Yaml,
 }
 
-/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OutputFormat {
     /// Human-readable text.

@@ -17,7 +17,6 @@ const MAX_WAITING: usize = 256;
 /// The longest wait for a reader before the program exits.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A standard stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stream {
     /// Standard output.

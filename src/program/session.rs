@@ -156,7 +156,6 @@ impl Session {
         self.controller().with_upgrade(!self.dry_run && !self.config.read_only)
     }
 
-    /// The selected cluster.
     #[must_use]
     pub fn spec(&self) -> &Arc<ClusterSpec> {
         &self.config.cluster().spec

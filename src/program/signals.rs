@@ -37,12 +37,10 @@ pub struct Signals {
     terminate: Signal,
     /// `None` if SIGHUP is ignored or means something else.
     pub hangup: Option<Signal>,
-    /// Whether one was received.
     pub was_received: bool,
 }
 
 impl Signals {
-    /// Starts listening.
     pub fn listen() -> Result<Self, Failure> {
         let failed = |error| Failure::new(Exit::Failed, format!("cannot listen to signals: {error}"));
         let listen = |kind| signal(kind).map_err(failed);
@@ -51,7 +49,6 @@ impl Signals {
         Ok(Self { interrupt, terminate, hangup, was_received: false })
     }
 
-    /// Waits for a signal.
     pub async fn receive(&mut self) {
         tokio::select! {
             _ = self.interrupt.recv() => {}

@@ -126,7 +126,6 @@ impl LiveRecorder {
         Some(event(batch.second, Level::Warning, droplet.id, text))
     }
 
-    /// Returns true if one is new.
     fn add_anomalies(&mut self, cluster: &ClusterState, entries: &mut Entries) -> bool {
         let (now, count) = (self.timeline.second, entries.len());
         self.odd.retain(|_, (at, _)| now - *at < SAME_ANOMALY_S);

@@ -11,7 +11,6 @@ use crate::policy::{NotReleased, Refusal};
 /// Why a release cannot go on.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Blockage {
-    /// The reason.
     pub refusal: Refusal,
     /// What to do, up to the command. Empty if the reason says it.
     advice: &'static str,

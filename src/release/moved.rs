@@ -12,12 +12,7 @@ use crate::policy::Policy;
 #[derive(Debug, Clone, PartialEq)]
 pub enum ReleaseStep {
     /// Create droplets of this version that take the place of these ones.
-    Add {
-        /// The version.
-        version: Version,
-        /// The droplets to replace.
-        replaced: Vec<DropletId>,
-    },
+    Add { version: Version, replaced: Vec<DropletId> },
     /// The new droplets have not served long enough.
     Wait,
     /// The new version works.

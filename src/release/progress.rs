@@ -16,7 +16,6 @@ use crate::sort::Sort;
 /// Where the last release stands.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct ReleaseProgress {
-    /// What it does next.
     #[serde(rename = "state")]
     pub step: NextStep,
     /// The same in words, or how it ended.

@@ -177,7 +177,6 @@ impl Deployment {
             if after.outdated_base().is_some_and(|base| after.runs_rejected(base)))
     }
 
-    /// The requested version.
     #[must_use]
     pub fn version(&self) -> &Version {
         self.release.target()

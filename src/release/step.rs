@@ -33,7 +33,6 @@ pub enum NextStep {
     Ended,
 }
 
-/// A step of a release.
 #[derive(Debug, Clone, PartialEq)]
 pub enum StepAction {
     /// Put the tags back that the base droplet has lost.
@@ -44,7 +43,6 @@ pub enum StepAction {
     Add {
         /// The version of the new droplets.
         version: Version,
-        /// The droplets to replace.
         replaced: Vec<DropletId>,
         /// Clones of a bad version that are removed without waiting for that.
         leaving: Vec<DropletId>,
@@ -65,14 +63,12 @@ pub enum StepAction {
     Finish,
 }
 
-/// What a release waits for.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Waiting {
     /// The end of a pause, after this time.
     Pause(Duration),
     /// The end of another operation.
     Lock(Refusal),
-    /// These droplets are starting.
     Start(Vec<DropletId>),
     /// These droplets are being removed.
     Removal(Vec<DropletId>),

@@ -9,10 +9,8 @@ use super::{Change, Order, Phase};
 use crate::cluster::DropletId;
 use crate::policy::{Decision, ScalingAction};
 
-/// An operation to run.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Operation {
-    /// What is wanted.
     pub change: Change,
     /// The decision of autoscaling that led to it, unless a person requested it.
     pub decision: Option<Arc<Decision>>,

@@ -76,7 +76,6 @@ impl Intent {
     }
 }
 
-/// An operation to run.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq)]
 pub struct Order {

@@ -39,20 +39,15 @@ pub struct Plan {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum PlannedDroplets {
-    /// Clones that it creates.
     New {
-        /// Their names.
         names: Vec<String>,
-        /// Their size.
         size: String,
-        /// Their region.
         region: String,
         /// The snapshot's name.
         image: String,
         /// The price of one clone, if known.
         price: Option<Price>,
     },
-    /// Droplets that exist.
     Existing {
         /// In the order in which it works on them.
         clones: Vec<PlannedDroplet>,
@@ -62,11 +57,8 @@ pub enum PlannedDroplets {
 /// A droplet that an operation works on.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct PlannedDroplet {
-    /// The droplet.
     pub droplet: DropletId,
-    /// Its name.
     pub name: String,
-    /// Its price, if known.
     pub price: Option<Price>,
 }
 
@@ -80,7 +72,6 @@ impl PlannedDroplet {
 }
 
 impl Plan {
-    /// Returns the droplets that exist.
     #[must_use]
     pub fn existing(&self) -> &[PlannedDroplet] {
         if let PlannedDroplets::Existing { clones } = &self.droplets { clones } else { &[] }

@@ -8,7 +8,6 @@ use serde::Serialize;
 use super::OperationKind;
 use crate::cluster::{DropletId, Nonce, Timing};
 
-/// A phase of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Phase {
@@ -106,12 +105,9 @@ impl Phase {
     }
 }
 
-/// The progress of one phase.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct PhaseState {
-    /// The phase.
     pub phase: Phase,
-    /// The start.
     pub started_at: Timestamp,
     /// The end, unless it is still running.
     pub ended_at: Option<Timestamp>,
@@ -123,7 +119,6 @@ pub struct PhaseState {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase", tag = "outcome", content = "text")]
 pub enum Outcome {
-    /// It succeeded.
     Done(String),
     /// It was not started, or undone on purpose.
     Refused(String),
@@ -140,7 +135,6 @@ impl Outcome {
         }
     }
 
-    /// The text.
     #[must_use]
     pub fn text(&self) -> &str {
         match self {
@@ -169,7 +163,6 @@ pub struct CloneProgress {
 }
 
 impl CloneProgress {
-    /// The running phase.
     #[must_use]
     pub fn current(&self) -> Option<&PhaseState> {
         self.phases.last().filter(|phase| phase.ended_at.is_none())
@@ -182,7 +175,6 @@ impl CloneProgress {
         is_booting && self.outcome.as_ref().is_some_and(Outcome::is_done)
     }
 
-    /// Ends the running phase.
     pub fn end_phase(&mut self, now: Timestamp) {
         if let Some(last) = self.phases.last_mut().filter(|phase| phase.ended_at.is_none()) {
             last.ended_at = Some(now);
@@ -196,16 +188,13 @@ impl CloneProgress {
     }
 }
 
-/// The progress of an operation.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct OperationState {
     /// Its random id.
     pub nonce: Nonce,
-    /// The kind of operation.
     pub kind: &'static OperationKind,
     /// The reason for it, human-readable.
     pub reason: String,
-    /// The start.
     pub started_at: Timestamp,
     /// The clones it works on. Never empty: while the cluster is being locked, there is one without a name.
     pub clones: Vec<CloneProgress>,
@@ -234,7 +223,6 @@ impl OperationState {
         self.active()?.current()
     }
 
-    /// The droplets it works on.
     pub fn droplets(&self) -> impl Iterator<Item = DropletId> {
         self.clones.iter().filter_map(|clone| clone.droplet)
     }

@@ -12,7 +12,6 @@ use crate::sort::Sort;
 /// How many releases the cluster's history has.
 const KEPT_RECORDS: usize = 20;
 
-/// A tag of the account.
 struct AccountTag {
     name: String,
     is_attached: bool,

@@ -18,7 +18,6 @@ pub(super) const HOW_TO_PUT_BACK: &str = "The droplet may be out of service unti
 pub(crate) enum Stop {
     /// On purpose. Nothing of it remains.
     Refused(Refusal),
-    /// Something failed.
     Failed {
         /// The kind of failure, for the backoff.
         class: FailureClass,
@@ -123,7 +122,6 @@ impl Done {
         self.what.is_complete
     }
 
-    /// Adds a remark.
     pub fn and(self, remark: Option<String>) -> Self {
         let remarks: Vec<String> = self.remark.into_iter().chain(remark).collect();
         Self { remark: (!remarks.is_empty()).then(|| remarks.join("; ")), ..self }

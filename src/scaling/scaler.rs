@@ -18,7 +18,6 @@ use crate::sort::Sort;
 /// Creates the random id of an operation.
 pub type Nonces = Arc<dyn Fn() -> Nonce + Send + Sync>;
 
-/// Runs operations on one cluster.
 pub(crate) struct ClusterScaler {
     cloud: Arc<dyn DynCloud>,
     pub spec: Arc<ClusterSpec>,
@@ -29,7 +28,6 @@ pub(crate) struct ClusterScaler {
 }
 
 impl ClusterScaler {
-    /// A scaler for this cluster.
     #[must_use]
     pub fn new(cloud: Arc<dyn DynCloud>, spec: Arc<ClusterSpec>, policy: Arc<Policy>, nonces: Nonces) -> Self {
         Self { cloud, spec, policy, nonces, stop: watch::Sender::new(false), record_output: None }

@@ -29,9 +29,7 @@ pub struct Notification {
     pub id: String,
     /// The time, by the server's clock.
     pub at: Timestamp,
-    /// The cluster.
     pub cluster: String,
-    /// The event.
     pub event: NotifyEvent,
     /// The event that is over, if this is [`NotifyEvent::Recovered`].
     pub resolved: Option<NotifyEvent>,

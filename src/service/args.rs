@@ -8,7 +8,6 @@ use clap::Args;
 
 use crate::program::options::interval;
 
-/// The arguments of `auto`.
 #[derive(Debug, Clone, Args)]
 pub struct AutoArgs {
     /// Continue until stopped

@@ -27,11 +27,9 @@ const MIN_OUTDATED: Duration = Duration::from_secs(300);
 
 const STUCK_AFTER: Duration = Duration::from_secs(900);
 
-/// A cluster and its worker.
 pub struct Running {
     /// The configuration, in which this cluster is selected.
     pub config: Arc<Config>,
-    /// The worker.
     pub handle: Handle,
     /// Held by the HTTP request that scales this cluster.
     pub scaling: Mutex<()>,
@@ -41,7 +39,6 @@ pub struct Running {
 }
 
 impl Running {
-    /// Returns the name of the cluster.
     pub fn name(&self) -> &str {
         &self.config.cluster().spec.name
     }
@@ -84,7 +81,6 @@ impl Running {
     }
 }
 
-/// All clusters that are served.
 pub struct Clusters<'a> {
     session: &'a Session,
     args: &'a AutoArgs,
@@ -94,7 +90,6 @@ pub struct Clusters<'a> {
 }
 
 impl<'a> Clusters<'a> {
-    /// Starts the clusters of the session.
     pub fn start(session: &'a Session, args: &'a AutoArgs, console: Console) -> Self {
         let mut clusters = Self { session, args, console, wanted: Vec::new(), running: watch::Sender::default() };
         clusters.configure(&session.config);

@@ -24,7 +24,6 @@ const CACHE_TIME: Duration = Duration::from_secs(60);
 /// The API's droplets of a cluster, or why they could not be read.
 type DropletDocuments = Result<Vec<Value>, String>;
 
-/// The parameters of a call.
 pub type Parameters = BTreeMap<String, String>;
 
 /// Reads the parameters in a query and in a body, which is a JSON object or a form. Those in the body take precedence, as they did for

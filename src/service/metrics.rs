@@ -26,7 +26,6 @@ const fn family<S>(name: &'static str, help: &'static str, samples: fn(&S) -> Ve
     Family { name, help, samples }
 }
 
-/// Metrics of the whole process.
 const PROCESS: [Family<Usage>; 3] = [
     family("dropscale_build_info", "The version of dropscale.", |_| {
         vec![(vec![("version", env!("CARGO_PKG_VERSION").to_owned())], 1.0)]
@@ -126,7 +125,6 @@ fn mean(cluster: &ClusterState, metric: Metric, factor: f64) -> Vec<LabelledValu
     known(reading.map(|(reading, _)| reading.value * factor))
 }
 
-/// Returns the page `/metrics`.
 pub fn page(clusters: &[Arc<Running>], now: Timestamp) -> String {
     let states: Vec<Arc<AppState>> = clusters.iter().map(|cluster| cluster.state()).collect();
     let all: Vec<&ClusterState> = states.iter().map(|state| &state.clusters[0]).collect();

@@ -87,7 +87,6 @@ fn read_secret(path: &Path, console: Console) -> Result<SecretString, String> {
 }
 
 impl Server {
-    /// A server for these clusters.
     pub fn new(
         clusters: watch::Receiver<Vec<Arc<Running>>>,
         client: Arc<Client>,
@@ -197,7 +196,6 @@ impl Server {
     }
 }
 
-/// An open connection.
 struct HttpConnection {
     task: JoinHandle<()>,
     /// Whether the client has sent the secret.

@@ -30,7 +30,6 @@ impl ReloadRequests {
         signal(SignalKind::hangup()).map(|signal| Self(Some(signal))).map_err(failed)
     }
 
-    /// Waits for a request.
     pub async fn receive(&mut self) {
         match &mut self.0 {
             Some(signal) => drop(signal.recv().await),

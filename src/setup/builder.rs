@@ -29,33 +29,22 @@ pub enum SetupError {
     /// DigitalOcean could not create the load balancer.
     #[error("the load balancer {0:?} has an error. Delete it in the control panel, and run `dropscale init` again")]
     BalancerFailed(String),
-    /// The user has stopped it.
     #[error("stopped. Run `dropscale init` again to continue")]
     Stopped,
     /// A droplet could not be powered on again.
     #[error("{name} is still off: {error}. Power it on with `doctl compute droplet-action power-on {id}`")]
-    StillOff {
-        /// The droplet's name.
-        name: String,
-        /// Its id.
-        id: DropletId,
-        /// The error.
-        error: CloudError,
-    },
+    StillOff { name: String, id: DropletId, error: CloudError },
 }
 
 /// The resources of a complete cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cluster {
-    /// The snapshot.
     pub snapshot: Image,
-    /// The load balancer.
     pub load_balancer: LoadBalancer,
     /// Whether the base droplet passes the health check of a load balancer that it was just added to.
     pub is_healthy: bool,
 }
 
-/// Creates what a cluster needs.
 pub(crate) struct ClusterBuilder<'a> {
     pub(super) cloud: &'a dyn DynCloud,
     pub(super) report: &'a dyn Fn(&str),

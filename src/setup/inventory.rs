@@ -15,23 +15,19 @@ pub struct Inventory {
     pub load_balancers: Vec<LoadBalancer>,
     /// All droplet snapshots, newest first.
     pub snapshots: Vec<Image>,
-    /// The droplets of Autoscale Pools.
     pub pool_members: Vec<DropletId>,
 }
 
 /// The clusters that are configured already.
 #[derive(Debug, Clone, Default)]
 pub struct Configured {
-    /// Their names.
     pub names: Vec<String>,
     /// Their tags, in the same order.
     pub tags: Vec<String>,
-    /// Their clone prefixes.
     pub prefixes: Vec<String>,
 }
 
 impl Inventory {
-    /// Reads an account.
     pub async fn read(cloud: &impl Cloud) -> Result<Self> {
         let pool_members = async {
             match cloud.pool_members().await {

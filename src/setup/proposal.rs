@@ -16,11 +16,9 @@ pub struct Wishes {
     pub name: Option<String>,
     /// The base droplet, by name or id.
     pub base: Option<String>,
-    /// The cluster's tag.
     pub tag: Option<String>,
     /// The snapshot, by name or id.
     pub snapshot: Option<String>,
-    /// The prefix of clone names.
     pub clone_prefix: Option<String>,
     /// The load balancer, by name or id.
     pub load_balancer: Option<String>,
@@ -35,7 +33,6 @@ pub struct Wishes {
 /// A resource that the cluster needs.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Wanted<T, N> {
-    /// It exists.
     Found(T),
     /// It must be created.
     Missing(N),
@@ -50,7 +47,6 @@ pub struct Proposal {
     pub base: Droplet,
     /// The tag of the cluster's droplets.
     pub tag: String,
-    /// The prefix of clone names.
     pub clone_prefix: String,
     /// The snapshot that clones are created from, or its name.
     pub snapshot: Wanted<Image, String>,
@@ -65,7 +61,6 @@ pub struct Proposal {
 /// A droplet that could be the base of a cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Candidate {
-    /// The droplet.
     pub droplet: Droplet,
     /// The load balancer in front of it, and how many droplets that has.
     pub balancer: Option<(String, usize)>,
@@ -80,7 +75,6 @@ pub enum ProposalError {
          `dropscale init` again"
     )]
     NoDroplet,
-    /// An Autoscale Pool may destroy the droplet.
     #[error(
         "{0} belongs to an Autoscale Pool, which may destroy it. Choose another droplet with --droplet, or delete the pool without its \
          droplets first"
@@ -99,7 +93,6 @@ pub enum ProposalError {
     /// No droplet has the given name.
     #[error("there is no droplet {name:?}{suggestion}")]
     UnknownDroplet {
-        /// The name.
         name: String,
         /// The end of the sentence, with a similar name.
         suggestion: String,
@@ -107,7 +100,6 @@ pub enum ProposalError {
     /// Several droplets have the given name.
     #[error("{count} droplets are named {name:?}. Pass an ID instead")]
     AmbiguousDroplet {
-        /// The name.
         name: String,
         /// How many have it.
         count: usize,
@@ -116,26 +108,15 @@ pub enum ProposalError {
     #[error(
         "{droplet} is behind the load balancer {balancer:?}. Choose another one with --droplet, or leave out --no-load-balancer"
     )]
-    BehindBalancer {
-        /// The load balancer.
-        balancer: String,
-        /// The base droplet.
-        droplet: String,
-    },
+    BehindBalancer { balancer: String, droplet: String },
     /// The load balancer cannot reach the base droplet.
     #[error(
         "the load balancer {balancer:?} cannot reach {droplet}, which is in another region or VPC. Choose another load balancer with \
          --load-balancer"
     )]
-    BalancerElsewhere {
-        /// The load balancer.
-        balancer: String,
-        /// The base droplet.
-        droplet: String,
-    },
+    BalancerElsewhere { balancer: String, droplet: String },
 }
 
-/// Proposes a cluster.
 pub fn propose(inventory: &Inventory, wishes: &Wishes, configured: &Configured) -> Result<Proposal, ProposalError> {
     let base = choose_base(inventory, wishes, configured)?;
     let balancer = find_balancer(inventory, wishes, base)?;

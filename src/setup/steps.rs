@@ -16,25 +16,19 @@ pub const SNAPSHOT_MONTHLY_PER_GB: f64 = 0.06;
 pub enum SetupStep<'a> {
     /// Tag the base droplet.
     Tag {
-        /// The base droplet.
         droplet: &'a Droplet,
         /// The tag of the cluster, or of its new load balancer.
         tag: &'a str,
     },
-    /// Create a load balancer.
     CreateLoadBalancer(&'a NewLoadBalancer),
     /// Add the base droplet to an existing load balancer.
     Attach {
-        /// The base droplet.
         droplet: &'a Droplet,
-        /// The load balancer.
         balancer: &'a LoadBalancer,
     },
     /// Take a snapshot of the base droplet.
     TakeSnapshot {
-        /// The base droplet.
         droplet: &'a Droplet,
-        /// The name of the snapshot.
         name: &'a str,
         /// Whether the droplet is powered off meanwhile.
         power_off: bool,
@@ -74,7 +68,6 @@ impl Proposal {
 }
 
 impl SetupStep<'_> {
-    /// Describes the effect.
     #[must_use]
     pub fn describe(&self) -> String {
         match self {

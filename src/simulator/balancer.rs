@@ -10,16 +10,12 @@ pub const PROJECT: &str = "4e1bfbc3-dc3e-41f2-a18f-1b4d7ba71679";
 /// How long a request may take.
 pub const IDLE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
 
-/// A load balancer.
 #[derive(Debug, Clone)]
 pub struct Balancer {
     /// Its UUID.
     pub id: String,
-    /// Its name.
     pub name: String,
-    /// Its region.
     pub region: String,
-    /// Its VPC.
     pub vpc: String,
     /// When it was created, in milliseconds since 1970.
     pub created_at_ms: i64,
@@ -35,11 +31,9 @@ pub struct Balancer {
     pub health_path: String,
     /// When it gets its address, in milliseconds since 1970.
     pub active_at_ms: i64,
-    /// Its droplets.
     pub members: BTreeMap<u64, Member>,
     /// Until when it rejects changes, in milliseconds since 1970.
     pub busy_until_ms: i64,
-    /// Its current traffic.
     pub traffic: Traffic,
 }
 
@@ -55,7 +49,6 @@ pub struct Member {
 /// The traffic of a load balancer.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Traffic {
-    /// Requests per second.
     pub requests_per_second: f64,
     /// Successful responses per second.
     pub responses_per_second: f64,

@@ -71,7 +71,6 @@ impl SimulatedCloud {
         }
     }
 
-    /// Returns the world.
     #[must_use]
     pub fn world(&self) -> &SharedWorld {
         &self.world

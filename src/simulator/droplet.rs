@@ -6,13 +6,11 @@ use std::net::Ipv4Addr;
 use super::machine::Machine;
 use super::size::Size;
 
-/// The project of new droplets.
 pub const DEFAULT_PROJECT: &str = "9cc10173-e9ea-4176-9dbc-a4cee4c4ff30";
 
 /// The mask of all IPv4 subnets.
 pub const NETMASK: Ipv4Addr = Ipv4Addr::new(255, 255, 240, 0);
 
-/// The state of a droplet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
     /// It is being created.
@@ -20,53 +18,40 @@ pub enum State {
         /// When it becomes active, in milliseconds since 1970; `None` if never.
         active_at_ms: Option<i64>,
     },
-    /// It is running.
     Active,
-    /// It is shutting down.
     ShuttingDown {
         /// When it is off, in milliseconds since 1970.
         off_at_ms: i64,
     },
-    /// It is off.
     Off,
-    /// It is being powered on.
     PoweringOn {
         /// When it is on, in milliseconds since 1970.
         active_at_ms: i64,
     },
 }
 
-/// A droplet.
 #[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 #[derive(Debug, Clone)]
 pub struct Droplet {
-    /// Its id.
     pub id: u64,
-    /// Its name.
     pub name: String,
-    /// Its size.
     pub size: Size,
-    /// Its region.
     pub region: String,
-    /// Its VPC.
     pub vpc: String,
     /// The id of its image.
     pub image: u64,
     /// When it was created, in milliseconds since 1970.
     pub created_at_ms: i64,
-    /// Its tags.
     pub tags: BTreeSet<String>,
     /// Whether it can only be reached from its VPC.
     pub is_private: bool,
     /// Whether it has an IPv6 address.
     pub has_ipv6: bool,
-    /// Its project.
     pub project: String,
     /// Whether the metrics agent is installed.
     pub monitoring: bool,
     /// Whether the metrics agent works.
     pub agent_reports: bool,
-    /// Its state.
     pub state: State,
     /// Whether it disappears instead of becoming active.
     pub vanishes: bool,
@@ -97,7 +82,6 @@ pub struct Blueprint {
 }
 
 impl Droplet {
-    /// Returns a new droplet.
     #[must_use]
     pub fn new(id: u64, now_ms: i64, blueprint: Blueprint, machine: Machine) -> Self {
         let Blueprint { name, size, region, vpc, image, tags, monitoring, is_private, has_ipv6 } = blueprint;
@@ -172,7 +156,6 @@ impl Droplet {
         [(format!("198.19.{high}.{low}"), false)].into_iter().chain(public).chain(ipv6).collect()
     }
 
-    /// Changes its tags.
     pub fn change_tags(&mut self, now_ms: i64, change: impl FnOnce(&mut BTreeSet<String>)) {
         change(&mut self.tags);
         self.tag_history.push_back((now_ms, self.tags.clone()));

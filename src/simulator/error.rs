@@ -4,23 +4,19 @@ use std::time::Duration;
 
 use crate::cloud::{CloudError, CloudErrorKind};
 
-/// An error response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApiError {
-    /// The HTTP status.
     pub status: u16,
     /// The `id` in the body.
     pub id: &'static str,
     /// The `message` in the body.
     pub message: String,
-    /// The `retry-after` header.
     pub retry_after_s: Option<u64>,
     /// The kind of error that the real client reports for it.
     kind: CloudErrorKind,
 }
 
 impl ApiError {
-    /// Returns an error with this status.
     #[must_use]
     pub fn new(status: u16, message: impl Into<String>) -> Self {
         let (id, kind) = match status {

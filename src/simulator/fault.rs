@@ -16,9 +16,7 @@ pub struct Call {
     pub at_ms: i64,
     /// Who made it, as chosen with `SimulatedCloud::with_caller`.
     pub caller: u32,
-    /// The HTTP method.
     pub method: &'static str,
-    /// The path.
     pub path: String,
 }
 
@@ -31,7 +29,6 @@ impl Call {
 /// A fault of an API call.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum ApiFault {
-    /// No fault.
     #[default]
     None,
     /// An error response; nothing is changed.
@@ -77,7 +74,6 @@ enum FaultKind {
     Busy,
 }
 
-/// A fault in a scenario.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FaultConfig {

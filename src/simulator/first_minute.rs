@@ -70,7 +70,6 @@ pub struct ServerLog {
     pub overruns: u64,
 }
 
-/// The servers of all droplets.
 #[derive(Clone)]
 pub struct SshServers {
     world: SharedWorld,

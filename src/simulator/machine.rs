@@ -45,7 +45,6 @@ pub struct Snapshot {
 /// The modes of [`Snapshot::cpu_s`].
 pub const CPU_MODES: [&str; 8] = ["idle", "iowait", "irq", "nice", "softirq", "steal", "system", "user"];
 
-/// The responses of a droplet.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Response {
     /// Successful responses per second.
@@ -163,7 +162,6 @@ impl Machine {
         self.metrics
     }
 
-    /// Returns the current responses.
     #[must_use]
     pub fn response(&self) -> Response {
         self.response

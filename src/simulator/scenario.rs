@@ -11,34 +11,26 @@ use super::FaultConfig;
 use super::workload::WorkloadConfig;
 use super::world::Flaw;
 
-/// A scenario.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// A short description.
     pub description: String,
-    /// The region of all resources.
     #[serde(default = "region")]
     pub region: String,
     /// How long the account runs before the scenario starts.
     #[serde(default, deserialize_with = "required::deserialize")]
     pub history: Duration,
-    /// The account.
     #[serde(default)]
     pub account: AccountConfig,
-    /// The rate limits.
     #[serde(default)]
     pub limits: LimitsConfig,
-    /// The cluster.
     #[serde(default)]
     pub cluster: ClusterConfig,
-    /// Its snapshot.
     #[serde(default)]
     pub snapshot: SnapshotConfig,
     /// More snapshots of the base droplet, with other versions of the application.
     #[serde(default)]
     pub versions: Vec<VersionConfig>,
-    /// Its load balancer.
     #[serde(default)]
     pub load_balancer: BalancerConfig,
     /// The firewall of its base droplet.
@@ -47,7 +39,6 @@ pub struct Scenario {
     /// Boot and shutdown of droplets.
     #[serde(default)]
     pub boot: BootConfig,
-    /// The recording of metrics.
     #[serde(default)]
     pub metrics: MetricsConfig,
     /// How late changes become visible.
@@ -65,9 +56,7 @@ pub struct Scenario {
     /// Whether the demo starts without a configuration, on the page of the account.
     #[serde(default)]
     pub watched: bool,
-    /// The load.
     pub workload: WorkloadConfig,
-    /// Faults of the API.
     #[serde(default)]
     pub faults: Vec<FaultConfig>,
     /// The folder of the scenario file.
@@ -79,7 +68,6 @@ fn region() -> String {
     "nyc3".to_owned()
 }
 
-/// The account.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AccountConfig {
@@ -115,16 +103,13 @@ impl Default for LimitsConfig {
     }
 }
 
-/// The cluster.
 #[expect(clippy::struct_excessive_bools, reason = "independent properties")]
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ClusterConfig {
-    /// Its tag.
     pub tag: String,
     /// The base droplet's name.
     pub base: String,
-    /// The size of its droplets.
     pub size: String,
     /// The name of the snapshot for clones.
     pub snapshot: String,
@@ -195,9 +180,7 @@ impl Default for SnapshotConfig {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct VersionConfig {
-    /// Its name.
     pub name: String,
-    /// What is wrong with it.
     #[serde(default)]
     pub flaw: Flaw,
     /// Whether it was taken from another droplet than the base, as Packer does.
@@ -205,11 +188,9 @@ pub struct VersionConfig {
     pub built_elsewhere: bool,
 }
 
-/// The load balancer.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct BalancerConfig {
-    /// Its name.
     pub name: String,
     /// The tag that selects its droplets; without it they are added by id.
     pub tag: Option<String>,
@@ -245,11 +226,9 @@ impl Default for BalancerConfig {
     }
 }
 
-/// A firewall.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FirewallConfig {
-    /// Its name.
     pub name: String,
     /// The tag of the droplets that it protects; without it, it lists the base droplet.
     pub tag: Option<String>,
@@ -297,7 +276,6 @@ impl Default for BootConfig {
     }
 }
 
-/// The recording of metrics.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct MetricsConfig {
@@ -377,15 +355,11 @@ impl Default for ConsistencyConfig {
 pub enum LateReads {
     /// All of the following.
     All,
-    /// A droplet by its ID.
     ById,
     /// Lists of droplets and snapshots.
     Lists,
-    /// Tags and their counts.
     Tags,
-    /// Actions.
     Actions,
-    /// Load balancers.
     LoadBalancers,
 }
 
@@ -413,7 +387,6 @@ pub struct OthersConfig {
     pub snapshots: u32,
     /// Load balancers that are listed before the cluster's.
     pub load_balancers: u32,
-    /// Tags.
     pub tags: u32,
 }
 
@@ -425,7 +398,6 @@ pub struct DropletsConfig {
     pub name: String,
     /// How many there are.
     pub count: u16,
-    /// Their size.
     pub size: String,
     /// Their tags. `pool` puts them into the Autoscale Pool.
     pub tags: Vec<String>,

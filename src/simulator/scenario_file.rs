@@ -6,7 +6,6 @@ use std::time::Duration;
 use super::{Scenario, size};
 use crate::cluster::{CloneSpec, ClusterSpec, LogSource, Timing};
 
-/// An error in a scenario.
 #[derive(Debug, thiserror::Error)]
 pub enum ScenarioError {
     /// No built-in scenario and no file has this name.
@@ -14,20 +13,9 @@ pub enum ScenarioError {
     Unknown(String),
     /// The file cannot be read.
     #[error("cannot read the scenario {path}: {error}", path = path.display())]
-    Unreadable {
-        /// The file.
-        path: PathBuf,
-        /// The cause.
-        error: std::io::Error,
-    },
-    /// The scenario has a mistake.
+    Unreadable { path: PathBuf, error: std::io::Error },
     #[error("the scenario {name} is invalid: {problem}")]
-    Invalid {
-        /// Its name or file.
-        name: String,
-        /// The mistake.
-        problem: String,
-    },
+    Invalid { name: String, problem: String },
 }
 
 /// The names and files of the built-in scenarios.
@@ -78,7 +66,6 @@ impl Scenario {
         Self::parse(text, name)
     }
 
-    /// Loads a scenario file.
     pub fn load(path: &Path) -> Result<Self, ScenarioError> {
         let text = crate::input::read_small_file(path)
             .map_err(|error| ScenarioError::Unreadable { path: path.to_owned(), error })?;

@@ -1,15 +1,11 @@
 //! The droplet sizes of the simulation, with DigitalOcean's published prices.
 
-/// A droplet size.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Size {
-    /// Its slug.
     pub slug: &'static str,
     /// Virtual CPUs.
     pub vcpus: u32,
-    /// Memory in MiB.
     pub memory_mib: u64,
-    /// Disk in GiB.
     pub disk_gib: u64,
     /// Included traffic in TiB.
     pub transfer_tib: f64,
@@ -19,7 +15,6 @@ pub struct Size {
     pub price_hourly: f64,
 }
 
-/// All sizes.
 pub const SIZES: [Size; 6] = [
     size("s-1vcpu-1gb", 1, 1024, 25, 1.0, 6.0, 0.00893),
     size("s-1vcpu-2gb", 1, 2048, 50, 2.0, 12.0, 0.01786),
@@ -41,7 +36,6 @@ const fn size(
     Size { slug, vcpus, memory_mib, disk_gib, transfer_tib, price_monthly, price_hourly }
 }
 
-/// Returns the size with this slug.
 #[must_use]
 pub fn by_slug(slug: &str) -> Option<Size> {
     SIZES.into_iter().find(|size| size.slug == slug)

@@ -87,7 +87,6 @@ impl Telemetry {
         Self { step_s: step_s.max(1), retention, droplets: HashMap::new(), balancers: HashMap::new() }
     }
 
-    /// Records a sample of a droplet.
     pub fn record_droplet(&mut self, at: i64, id: u64, sample: DropletSample) {
         self.droplets.entry(id).or_default().add(at, sample, self.step_s, self.retention);
     }

@@ -8,7 +8,6 @@ use serde::Deserialize;
 
 use super::recording::{Recording, Trace};
 
-/// The workload in a scenario.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WorkloadConfig {
@@ -23,7 +22,6 @@ pub struct WorkloadConfig {
     /// Permanent changes.
     #[serde(default)]
     pub ramps: Vec<Ramp>,
-    /// Regular bursts.
     #[serde(default)]
     pub bursts: Option<Bursts>,
     /// Random variation from second to second, relative to the rate.
@@ -37,11 +35,9 @@ pub struct WorkloadConfig {
     pub before: Option<Box<WorkloadConfig>>,
 }
 
-/// A sine wave.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Wave {
-    /// The length of one wave.
     #[serde(deserialize_with = "required::deserialize")]
     pub period: Duration,
     /// The height relative to the base, from 0 to 1.
@@ -68,7 +64,6 @@ pub struct Ramp {
     pub add: f64,
 }
 
-/// Regular bursts.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bursts {

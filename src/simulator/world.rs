@@ -27,17 +27,13 @@ use super::workload::Workload;
 use super::{ApiError, Scenario};
 use crate::cloud::{ActionStatus, Usage};
 
-/// The distribution of all images.
 pub const DISTRIBUTION: &str = "Ubuntu";
 /// The tag of the droplets in the Autoscale Pool.
 pub const POOL_TAG: &str = "pool";
 
-/// An action on a droplet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Action {
-    /// Its id.
     pub id: u64,
-    /// The droplet.
     pub droplet: u64,
     /// The API's name for it.
     pub kind: &'static str,
@@ -137,7 +133,6 @@ impl World {
         self.now_ms
     }
 
-    /// Returns the scenario.
     #[must_use]
     pub fn scenario(&self) -> &Scenario {
         &self.scenario
@@ -171,12 +166,10 @@ impl World {
         self.meter = Some(Box::new(meter));
     }
 
-    /// Removes the injection.
     pub fn clear_injection(&mut self) {
         self.injection = None;
     }
 
-    /// Calls `observer` before each call.
     pub fn before_each_call(&mut self, observer: impl FnMut(&Call, &Self) + Send + 'static) {
         self.before_call = Some(Box::new(observer));
     }

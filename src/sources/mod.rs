@@ -26,7 +26,6 @@ const QUOTED_CHARACTERS: usize = 200;
 
 /// Delivers the values of one metric.
 pub trait SampleSource: Send + Sync {
-    /// Returns the value now.
     fn current(&self) -> BoxFuture<'_, Result<SourceValue, SourceError>>;
 
     /// Returns earlier values, as far as the source remembers them.

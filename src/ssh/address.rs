@@ -11,7 +11,6 @@ pub enum AddressChoice {
     /// The private address if this machine is in its subnet or there is no public one.
     #[default]
     Auto,
-    /// The public address.
     Public,
     /// The address in the VPC.
     Private,

@@ -11,7 +11,6 @@ use crate::cluster::Droplet;
 /// The settings for all connections.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ssh {
-    /// The user on the droplets.
     pub user: String,
     /// Which of their addresses is used.
     pub address: AddressChoice,

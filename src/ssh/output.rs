@@ -86,7 +86,6 @@ pub struct LineReader {
 }
 
 impl LineReader {
-    /// Reads from this input.
     pub fn new(input: impl AsyncRead + Send + Unpin + 'static) -> Self {
         Self { input: BufReader::new(Box::new(input)), line: Captured::default() }
     }

@@ -31,7 +31,6 @@ const NOT_ALLOWED: &str = "the key does not allow this command";
 /// Why a request did not start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum StartError {
-    /// The login has failed.
     Failed(SshError),
     /// None was attempted, because an earlier one has failed.
     Paused(SshError),
@@ -65,7 +64,6 @@ pub(crate) struct RemoteCommand {
 /// A running command. Its input stays open until this is dropped, which ends `ssh`.
 pub struct RemoteProcess {
     child: Child,
-    /// Its standard output.
     pub output: LineReader,
     errors: LineReader,
 }

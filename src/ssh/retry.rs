@@ -33,7 +33,6 @@ pub fn retry_logins() {
     RETRY_NOW.notify_waiters();
 }
 
-/// What a login is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// Scaling depends on it.

@@ -68,7 +68,6 @@ pub enum TraceZone {
     NoDates,
 }
 
-/// Reads a file.
 pub fn read(input: impl Read, options: &TraceOptions) -> Result<Trace, TraceError> {
     let text = decode(input)?;
     if access_log::is_access_log(&text.head) {

@@ -86,7 +86,6 @@ struct Point {
     value: f64,
     /// A hash of the name of the series.
     series: u32,
-    /// The number of the line.
     line: u32,
 }
 
@@ -169,7 +168,6 @@ impl RowFormat {
     }
 }
 
-/// Returns the time of a row.
 fn time_cell<'a>(row: &'a TraceRow, columns: &Columns) -> Cow<'a, str> {
     match columns.time[..] {
         [date, time] => format!("{} {}", row.cell(date), row.cell(time)).into(),

@@ -17,12 +17,10 @@ const SAMPLE_CELLS: usize = 50;
 /// A column of numbers with at most this many different ones can name series, as status codes do.
 const MAX_CODES: usize = 20;
 
-/// A row of a file.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct TraceRow {
     /// The number of its line, from 1. It is 0 if unknown.
     pub line: u64,
-    /// Its cells.
     pub cells: StringRecord,
 }
 
@@ -78,11 +76,9 @@ fn is_data(cells: &StringRecord) -> bool {
 pub struct TraceTable<'a> {
     /// The rows above it.
     titles: &'a [TraceRow],
-    /// Its rows.
     pub rows: &'a [TraceRow],
 }
 
-/// Which columns are used.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Columns {
     /// The time, or date and time of day. Empty if there is only one column.

@@ -30,7 +30,6 @@ const OTHER: &str = "duration latency time ms zeit dauer antwortzeit size bytes 
 const IGNORED: [&str; 5] = ["over time", "over_time", "load balancer", "load_balancer", "duration_seconds_count"];
 
 impl Meaning {
-    /// Requests per second.
     pub const PER_SECOND: Self = Self::Rate(Duration::from_secs(1));
 
     /// Finds out what a title says.

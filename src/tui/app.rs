@@ -78,7 +78,6 @@ impl Page {
     }
 }
 
-/// The app.
 pub struct App {
     shared: AppShared,
     latest: Arc<AppState>,

@@ -19,7 +19,6 @@ const MAX_STEPS: i32 = 13;
 /// The snapshots that the demo can release.
 #[derive(Debug, Clone, Default)]
 pub struct DemoVersions {
-    /// Those with a version that works.
     pub working: Vec<Image>,
     /// Those with a version that does not.
     pub broken: Vec<Image>,

@@ -28,9 +28,7 @@ use crate::worker::{AppState, Command};
 /// How the interface ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TuiExit {
-    /// The user quit.
     Quit,
-    /// A signal arrived.
     Signal(i32),
     /// The terminal is gone.
     Hangup,

@@ -16,20 +16,17 @@ const MAX_NAMES: u32 = 100;
 /// Rows of values with the same names.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Records {
-    /// The names.
     pub names: Vec<String>,
     /// The rows, each with a value for each name.
     pub rows: Vec<Vec<Value>>,
 }
 
 impl Records {
-    /// Returns records with these names and rows.
     #[must_use]
     pub fn new<'a>(names: impl IntoIterator<Item = &'a str>, rows: impl IntoIterator<Item = Vec<Value>>) -> Self {
         Self { names: names.into_iter().map(str::to_owned).collect(), rows: rows.into_iter().collect() }
     }
 
-    /// Returns them as CSV.
     #[must_use]
     pub fn csv(&self) -> String {
         let line = |cells: Vec<String>| cells.join(",") + "\r\n";

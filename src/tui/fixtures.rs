@@ -50,7 +50,6 @@ pub fn options() -> Options {
     Options { zone: TimeZone::UTC, clock: Arc::new(FixedClock), ..options }
 }
 
-/// The app with this state.
 #[must_use]
 pub fn app(fixture: Fixture) -> App {
     App::new(Arc::new(fixture.build()), options())
@@ -121,7 +120,6 @@ impl Fixture {
         self
     }
 
-    /// As with `--read-only`.
     #[must_use]
     pub fn read_only(mut self) -> Self {
         self.app.read_only = true;
@@ -129,7 +127,6 @@ impl Fixture {
         self
     }
 
-    /// As with `--dry-run`.
     #[must_use]
     pub fn dry_run(mut self) -> Self {
         self.app.dry_run = true;
@@ -137,7 +134,6 @@ impl Fixture {
         self
     }
 
-    /// As in the demo.
     #[must_use]
     pub fn demo(mut self) -> Self {
         self.app.demo = true;
@@ -350,7 +346,6 @@ impl Fixture {
         self.app
     }
 
-    /// Returns the state.
     #[must_use]
     pub fn build(self) -> AppState {
         self.build_with(true)

@@ -11,7 +11,6 @@ pub use crate::text::{fit, fit_name};
 /// Shown instead of an unknown value, which is never 0.
 pub const UNKNOWN: &str = "—";
 
-/// Formats a time of day.
 #[must_use]
 pub fn clock(at: Timestamp, zone: &TimeZone) -> String {
     at.to_zoned_datetime(zone.clone()).strftime("%H:%M:%S").to_string()
@@ -26,7 +25,6 @@ pub fn clock_or_day(at: Timestamp, now: Timestamp, zone: &TimeZone) -> String {
     at.strftime(if is_recent || at.date() == now.date() { "%H:%M:%S" } else { "%a%H:%M" }).to_string()
 }
 
-/// Formats a date and a time.
 #[must_use]
 pub fn date(at: Timestamp, zone: &TimeZone) -> String {
     at.to_zoned_datetime(zone.clone()).strftime("%Y-%m-%d %H:%M:%S %Z").to_string()

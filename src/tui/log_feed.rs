@@ -17,7 +17,6 @@ pub struct LogRequest {
     pub cluster: usize,
     /// The droplet, or `None` for all.
     pub droplet: Option<DropletId>,
-    /// The lines.
     pub query: LogQuery,
 }
 

@@ -17,17 +17,14 @@ use crate::logs::LogReader;
 use crate::ssh::Ssh;
 use crate::text::is_utf8;
 
-/// The options of the interface.
 #[derive(Clone)]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct Options {
-    /// The styles.
     pub theme: Theme,
     /// Whether only ASCII characters are written.
     pub ascii: bool,
     /// The program between this one and the terminal's clipboard.
     pub multiplexer: Multiplexer,
-    /// The keys.
     pub keymap: Keymap,
     /// The columns of the droplet table; `None` for the usual ones.
     pub columns: Option<Vec<Column>>,
@@ -53,7 +50,6 @@ pub struct Options {
     pub ssh: Ssh,
     /// The logs of the demo, whose droplets have no SSH server.
     pub demo_logs: Option<Arc<dyn LogReader>>,
-    /// The live samples of the demo.
     pub demo_samples: Option<Arc<dyn LiveSource>>,
     /// The snapshots that the demo can release.
     pub demo_versions: DemoVersions,

@@ -17,9 +17,7 @@ use crate::worker::{ClusterState, ConnectionState};
 /// A state in one or two words, with a symbol, so that the colour is not the only sign.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    /// The symbol.
     pub symbol: &'static str,
-    /// The words.
     pub text: String,
     /// How important it is.
     pub level: Level,
@@ -36,7 +34,6 @@ impl Status {
         Self { symbol, text: text.into(), level }
     }
 
-    /// Returns its style.
     #[must_use]
     pub fn style(&self, theme: &Theme) -> Style {
         // What changes as planned is neither good nor bad.

@@ -34,7 +34,6 @@ impl Tab {
         }
     }
 
-    /// Returns the action of its key.
     #[must_use]
     pub fn action(self) -> KeyAction {
         match self {

@@ -70,7 +70,6 @@ pub struct Theme {
     /// Labels, units, thresholds, and everything else that matters less.
     #[serde(deserialize_with = "style::deserialize", alias = "faint")]
     pub label: Style,
-    /// Borders and lines.
     #[serde(deserialize_with = "style::deserialize")]
     pub border: Style,
     /// Healthy or completed.
@@ -136,7 +135,6 @@ const HIGH_CONTRAST: Theme = Theme {
     selected: REVERSED,
 };
 
-/// The built-in themes.
 const THEMES: [(&str, Theme); 3] =
     [("default", DEFAULT), ("colour-blind", COLOUR_BLIND), ("high-contrast", HIGH_CONTRAST)];
 
@@ -145,22 +143,12 @@ const THEMES: [(&str, Theme); 3] =
 pub enum ThemeError {
     /// There is no such theme.
     #[error("there is no theme {name:?}{}", did_you_mean(name, THEMES.map(|(name, _)| name)))]
-    Unknown {
-        /// The name.
-        name: String,
-    },
+    Unknown { name: String },
     /// The file cannot be read.
     #[error("cannot read the theme {path}: {error}")]
-    Unreadable {
-        /// The file.
-        path: String,
-        /// The error.
-        error: std::io::Error,
-    },
-    /// The file is invalid.
+    Unreadable { path: String, error: std::io::Error },
     #[error("invalid theme {path}: {error}")]
     Invalid {
-        /// The file.
         path: String,
         /// The error, with its place in the file.
         error: toml::de::Error,
@@ -180,7 +168,6 @@ impl Theme {
         theme.ok_or_else(|| ThemeError::Unknown { name: name.to_owned() })
     }
 
-    /// Loads a theme file.
     pub fn load(path: &Path) -> Result<Self, ThemeError> {
         let name = || path.display().to_string();
         let text =
@@ -250,9 +237,7 @@ pub enum Zone {
 /// The target or the thresholds of a metric.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct MetricLimits {
-    /// The metric.
     pub metric: Metric,
-    /// The target.
     pub target: Option<f64>,
     /// The scale-up threshold, or the value that is a problem.
     pub up: Option<f64>,

@@ -62,7 +62,6 @@ pub trait View {
         Vec::new()
     }
 
-    /// The selected droplet.
     fn droplet(&self) -> Option<DropletId> {
         None
     }
@@ -72,7 +71,6 @@ pub trait View {
         self.droplet()
     }
 
-    /// The droplets on the screen.
     fn visible_droplets(&self) -> Vec<DropletId> {
         Vec::new()
     }
@@ -125,17 +123,13 @@ pub type Hint = (KeyAction, &'static str);
 pub struct Context<'a> {
     /// The state that is shown.
     pub state: &'a AppState,
-    /// The selected cluster.
     pub cluster: &'a ClusterState,
     /// What the user has chosen.
     pub settings: &'a Settings,
-    /// The filter of the page.
     pub filter: &'a str,
-    /// The options of this start.
     pub options: &'a Options,
     /// The server's time. It stands still while the display is paused.
     pub now: Timestamp,
-    /// Whether the display is paused.
     pub is_paused: bool,
     /// The live samples, while they are read.
     pub live: Option<&'a Live>,
@@ -146,7 +140,6 @@ pub struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    /// The styles.
     #[must_use]
     pub fn theme(&self) -> &'a Theme {
         &self.options.theme
@@ -215,7 +208,6 @@ pub struct Settings {
     pub columns: Option<Vec<Column>>,
     /// The column by which the droplets are sorted. By default the base droplet comes first, then the oldest.
     pub sort: Option<Column>,
-    /// Whether the order is reversed.
     pub is_reversed: bool,
 }
 
@@ -279,7 +271,6 @@ pub enum Effect {
     Home,
     /// Opens the log page, or changes what it shows.
     ShowLogs(LogScope),
-    /// Shows an overlay.
     Show(Box<dyn View>),
     /// Closes the overlay, or else the details.
     Close,
@@ -322,9 +313,7 @@ pub enum Task {
     Copy(String),
     /// Writes a text to a new file with this name.
     Save {
-        /// The name of the file.
         name: String,
-        /// Its content.
         text: String,
     },
     /// Opens an SSH session.
@@ -335,11 +324,8 @@ pub enum Task {
     ReadLive(Option<LiveRequest>),
     /// Ends the pauses after failed logins.
     RetryLogins,
-    /// Redraws the screen.
     Redraw,
-    /// Suspends the program.
     Suspend,
-    /// Quits.
     Quit,
 }
 
@@ -360,15 +346,11 @@ impl From<Command> for Effect {
 pub enum Target {
     /// A key hint or a button.
     Key(KeyAction),
-    /// A tab in the header.
     Tab(Tab),
     /// A row, by the id of what it shows.
     Row(u64),
-    /// The title of a column.
     Column(Column),
-    /// The chart of a metric.
     Chart(Metric),
-    /// A time in a chart.
     Time(Timestamp),
     /// Part of an overlay that does nothing.
     Nothing,

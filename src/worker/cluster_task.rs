@@ -54,7 +54,6 @@ pub(super) struct Inbox {
     pub has_requested_release: bool,
 }
 
-/// The result of a job.
 enum ClusterJob {
     Refreshed(Box<ClusterController>, Result<Evaluation, CloudError>),
     CleanedUp(Box<ClusterController>),
@@ -65,7 +64,6 @@ enum ClusterJob {
     TookSnapshot(String, Result<Image, SetupError>),
 }
 
-/// The task of one cluster.
 pub(super) struct ClusterTask<'a> {
     shared: Arc<Shared>,
     index: usize,

@@ -25,11 +25,8 @@ const TAG_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
 /// A cluster at one moment, and what to do about it.
 #[derive(Debug, Clone)]
 pub struct Evaluation {
-    /// The cluster.
     pub observation: Arc<Observation>,
-    /// The decision of autoscaling.
     pub decision: Arc<Decision>,
-    /// The problems.
     pub findings: Arc<Vec<Finding>>,
     /// The policy with the limits that apply now.
     pub policy: Arc<Policy>,
@@ -54,7 +51,6 @@ impl Evaluation {
 
 type SaveRequests = Arc<dyn Fn(&Series) + Send + Sync>;
 
-/// Controls one cluster.
 pub(crate) struct ClusterController {
     pub(super) spec: Arc<ClusterSpec>,
     /// The configured policy.

@@ -41,34 +41,25 @@ pub struct Event {
 pub enum EventKind {
     /// Autoscaling was turned on or off.
     Autoscaling {
-        /// Whether it is on now.
         on: bool,
     },
     /// Autoscaling could not be turned on.
     AutoscalingRefused(Refusal),
     /// The policy recommends scaling, and nothing acts on it.
     Recommendation {
-        /// The decision.
         decision: Arc<Decision>,
-        /// Whether autoscaling is on.
         is_autoscaling: bool,
     },
-    /// An operation started.
     OperationStarted {
-        /// The kind of operation.
         kind: &'static OperationKind,
         /// The droplet to remove, if it was named.
         droplet: Option<DropletId>,
-        /// The reason for it.
         reason: String,
     },
-    /// An operation ended.
     OperationEnded {
-        /// The kind of operation.
         kind: &'static OperationKind,
         /// The droplet that it added or removed.
         droplet: Option<DropletId>,
-        /// Its result.
         outcome: Outcome,
     },
     /// A changed configuration is used from now on.
@@ -77,11 +68,9 @@ pub enum EventKind {
     ConfigurationProblem(String),
     /// An operation was not started.
     OperationRefused {
-        /// The kind of operation.
         kind: &'static OperationKind,
         /// The droplet to remove, if it was named.
         droplet: Option<DropletId>,
-        /// The reason.
         refusal: Refusal,
     },
     /// A confirmed operation was not started, because the previous one did not succeed.
@@ -94,19 +83,16 @@ pub enum EventKind {
     Disconnected(CloudError),
     /// The cluster can be read again.
     Reconnected {
-        /// The duration of the outage.
         after: Duration,
     },
     /// Droplets were added by others.
     DropletsAdded {
-        /// The droplets.
         droplets: Vec<DropletId>,
         /// The names of the first and last ones.
         names: String,
     },
     /// Droplets were removed by others.
     DropletsRemoved {
-        /// The droplets.
         droplets: Vec<DropletId>,
         /// The names of the first and last ones.
         names: String,
@@ -133,10 +119,8 @@ pub enum EventKind {
     FindingResolved {
         /// The droplet, if it was only about one.
         droplet: Option<DropletId>,
-        /// The problem.
         text: String,
     },
-    /// The local clock is wrong.
     ClockOff(WrongClock),
     /// Most API requests of this hour are used up.
     FewRequestsLeft(Usage),

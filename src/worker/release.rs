@@ -27,7 +27,6 @@ pub enum ReleaseError {
     Blocked(String),
     /// The token is not accepted.
     Unauthorized(CloudError),
-    /// The caller has stopped it.
     Stopped,
 }
 

@@ -38,7 +38,6 @@ pub struct Setup {
     pub read_only: bool,
     /// Changes nothing, and shows what would be changed.
     pub dry_run: bool,
-    /// Whether this is the demo.
     pub is_demo: bool,
     /// Receives the commands for the simulated cloud.
     pub demo: Option<mpsc::Sender<DemoCommand>>,
@@ -74,12 +73,9 @@ impl Setup {
     }
 }
 
-/// One cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClusterSetup {
-    /// Its configuration.
     pub spec: Arc<ClusterSpec>,
-    /// The scaling policy.
     pub policy: Arc<Policy>,
     /// Whether autoscaling is on at first.
     pub auto: bool,
@@ -87,9 +83,7 @@ pub struct ClusterSetup {
 
 /// A running worker. It ends when this is dropped.
 pub struct Handle {
-    /// The latest state.
     pub state: watch::Receiver<Arc<AppState>>,
-    /// Takes commands.
     pub commands: mpsc::Sender<Command>,
     orders: mpsc::UnboundedSender<(usize, Order)>,
     stop: DropGuard,
@@ -236,7 +230,6 @@ async fn run_cluster(shared: Arc<Shared>, index: usize, mut inbox: Inbox) {
     }
 }
 
-/// The message of a panic.
 fn message(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")

@@ -34,7 +34,6 @@ pub struct AppState {
     pub read_only: bool,
     /// Whether the program was started with `--dry-run`.
     pub dry_run: bool,
-    /// Whether this is the demo.
     pub demo: bool,
     /// Rises with each change.
     pub generation: u64,
@@ -66,10 +65,8 @@ impl AppState {
     }
 }
 
-/// One cluster.
 #[derive(Debug, Clone)]
 pub struct ClusterState {
-    /// Its configuration.
     pub spec: Arc<ClusterSpec>,
     /// Its group if it is only watched. Then its configuration has only a name, and nothing can be planned or run.
     pub group: Option<Arc<Group>>,
@@ -81,7 +78,6 @@ pub struct ClusterState {
     pub connection: ConnectionState,
     /// The last successful refresh.
     pub observation: Option<Arc<Observation>>,
-    /// The history of the metrics.
     pub history: Arc<PastMetrics>,
     /// The decision of autoscaling, even if it is off.
     pub decision: Option<Arc<Decision>>,
@@ -207,7 +203,6 @@ impl ClusterState {
 pub enum ConnectionState {
     /// The first refresh is still running.
     Starting,
-    /// It succeeded.
     Live,
     /// It failed, so that older data is shown.
     Failing {
@@ -215,7 +210,6 @@ pub enum ConnectionState {
         since: Timestamp,
         /// The cause and what to do.
         error: String,
-        /// The kind of the error.
         kind: CloudErrorKind,
         /// The time of the next refresh.
         retry_at: Timestamp,
@@ -268,7 +262,6 @@ impl PastMetrics {
 /// More about one droplet.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DropletDetail {
-    /// The droplet.
     pub droplet: DropletId,
     /// Its last actions, newest first.
     pub actions: Vec<DropletAction>,
@@ -287,7 +280,6 @@ impl DropletDetail {
         Self { droplet, actions: Vec::new(), actions_at: None, series: Vec::new(), problems: Vec::new() }
     }
 
-    /// Returns the series of a quantity.
     pub fn series_of(&self, quantity: Quantity) -> impl Iterator<Item = &LabelledSeries> {
         self.series.iter().filter(move |group| group.quantity == quantity).flat_map(|group| &group.all)
     }
@@ -324,7 +316,6 @@ pub enum Quantity {
 pub struct FileSystem {
     /// The directory where it is mounted.
     pub path: String,
-    /// The used space.
     pub used: f64,
     /// The total space.
     pub size: f64,
@@ -333,9 +324,7 @@ pub struct FileSystem {
 /// Series of the same quantity.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DetailSeries {
-    /// The measured quantity.
     pub quantity: Quantity,
-    /// The unit of the values.
     pub unit: Unit,
     /// The period that they cover.
     pub range: Duration,

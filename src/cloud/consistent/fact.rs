@@ -26,9 +26,7 @@ pub enum Query {
     /// The droplets with a tag, or all.
     Droplets(Option<String>),
     Tags,
-    /// One load balancer, or all.
     Balancers(Option<LoadBalancerId>),
-    /// One action of a droplet, or all.
     Actions(DropletId, Option<ActionId>),
     Images,
 }

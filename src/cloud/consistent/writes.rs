@@ -40,7 +40,6 @@ impl Stamp {
     }
 }
 
-/// One attempt of a read.
 #[derive(Debug)]
 pub struct Attempt<'a> {
     pub query: &'a Query,

@@ -19,7 +19,6 @@ pub struct ApiUrl {
 /// A reason to reject a URL.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ApiUrlError {
-    /// It is not a URL.
     #[error("not a URL: {0}; write it like {DEFAULT}")]
     Invalid(String),
     /// The protocol is not HTTP.

@@ -62,7 +62,6 @@ impl Client {
         self.parse_all::<wire::Action, _>(&request, actions)
     }
 
-    /// Returns the account's SSH keys.
     pub async fn ssh_keys(&self) -> Result<Vec<SshKey>> {
         let request = ApiRequest::get(&["account", "keys"], "ssh_key:read");
         let keys = self.documents(&request, "ssh_keys", PER_PAGE).await?;

@@ -11,13 +11,11 @@ use crate::text;
 
 const MAX_MESSAGE_CHARS: usize = 300;
 
-/// A failed request.
 #[derive(Debug, Clone)]
 pub struct FailedRequest {
     pub error: CloudError,
     /// True if sending the request again cannot do harm.
     pub can_repeat: bool,
-    /// The `retry-after` header.
     pub retry_after: Option<Duration>,
 }
 

@@ -31,7 +31,6 @@ pub struct Http {
     client: Mutex<Arc<reqwest::Client>>,
 }
 
-/// A successful response.
 pub struct Response {
     pub status: u16,
     pub body: Vec<u8>,

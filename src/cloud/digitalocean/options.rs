@@ -12,16 +12,13 @@ use crate::cloud::{Clock, SystemClock, Usage};
 /// Returns the current token, which may have been replaced. `None` if it cannot be read.
 pub type TokenSource = Arc<dyn Fn() -> Option<SecretString> + Send + Sync>;
 
-/// Settings of a client.
 #[derive(Clone)]
 pub struct ClientOptions {
-    /// The address of the API.
     pub api_url: ApiUrl,
     /// The token, which is sent to this address only.
     pub token: SecretString,
     /// Returns the token again after the server has rejected it.
     pub token_source: Option<TokenSource>,
-    /// The local clock.
     pub clock: Arc<dyn Clock>,
     /// The timeout of a request that can be repeated.
     pub timeout: Duration,

@@ -20,7 +20,6 @@ const DEFAULT_PAUSE: Duration = Duration::from_secs(60);
 /// While other programs use up the hour's limit, one request per interval finds out whether there is room again.
 const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The priority of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Priority {
     /// Metrics: they leave a fifth of the minute's and 2% of the hour's requests to scaling operations.

@@ -42,7 +42,6 @@ pub enum GroupId {
     Kubernetes,
 }
 
-/// What scales a group.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Manager {
     /// DigitalOcean's autoscaler.

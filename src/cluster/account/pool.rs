@@ -7,12 +7,10 @@ use jiff::Timestamp;
 
 use crate::cluster::{DropletId, Health, Metric, plural};
 
-/// An Autoscale Pool.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Pool {
     /// Its UUID.
     pub id: String,
-    /// Its name.
     pub name: String,
     /// Its minimum and maximum, if they are known. They are equal if its size is fixed.
     pub limits: Option<(usize, usize)>,
@@ -39,7 +37,6 @@ impl fmt::Display for Pool {
 /// A change of a pool's size.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PoolEvent {
-    /// Its start.
     pub at: Timestamp,
     /// The number of droplets before it.
     pub from: usize,

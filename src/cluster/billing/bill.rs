@@ -56,7 +56,6 @@ pub struct Bill {
     pub load_balancer: Option<BillPart>,
 }
 
-/// A part of a bill.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct BillPart {
     /// What it has cost so far.

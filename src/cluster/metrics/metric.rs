@@ -85,7 +85,6 @@ impl Serialize for Metric {
 pub enum Scope {
     /// On each droplet. The value of the cluster is their mean.
     Droplet,
-    /// On the load balancer.
     LoadBalancer,
     /// Outside of DigitalOcean, with one value for the cluster.
     Own,
@@ -94,28 +93,22 @@ pub enum Scope {
 /// The direction in which a metric grows when the cluster is busy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Busy {
-    /// High values.
     High,
-    /// Low values.
     Low,
 }
 
 /// The unit of a metric's values and thresholds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unit {
-    /// A plain number.
     Plain,
-    /// Percent.
     Percent,
     /// Megabytes of 10^6 bytes.
     Megabytes,
     /// Gigabytes of 2^30 bytes, as DigitalOcean sells disks.
     Gigabytes,
-    /// Megabits per second.
     MegabitsPerSecond,
     /// A count per second.
     PerSecond,
-    /// Milliseconds.
     Milliseconds,
 }
 
@@ -135,7 +128,6 @@ pub enum Projection {
 pub enum Source {
     /// Series of each droplet.
     Droplet(&'static [DropletSeries]),
-    /// Series of the load balancer.
     LoadBalancer(&'static [LoadBalancerSeries]),
     /// None of the API.
     Own,
@@ -175,7 +167,6 @@ impl Metric {
         }
     }
 
-    /// The metric of a key.
     #[must_use]
     pub fn from_key(key: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|metric| metric.key() == key)
@@ -236,7 +227,6 @@ impl Metric {
         }
     }
 
-    /// Its unit.
     #[must_use]
     pub fn unit(self) -> Unit {
         match self {
@@ -294,7 +284,6 @@ impl Metric {
         }
     }
 
-    /// The range of valid thresholds.
     #[must_use]
     pub fn threshold_range(self) -> (f64, f64) {
         match self {
@@ -365,7 +354,6 @@ impl Metric {
 }
 
 impl Unit {
-    /// Formats a value with the unit.
     #[must_use]
     pub fn format(self, value: f64) -> String {
         self.with_unit(self.format_number(value))

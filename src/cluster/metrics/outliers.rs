@@ -168,7 +168,6 @@ impl Oddity {
     }
 }
 
-/// Returns the middle value.
 fn median(values: &mut [f64]) -> f64 {
     let middle = values.len() / 2;
     *values.select_nth_unstable_by(middle, f64::total_cmp).1

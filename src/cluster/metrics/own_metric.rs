@@ -42,7 +42,6 @@ pub enum MetricOrigin {
     Prometheus {
         /// The address of the server, without credentials.
         url: String,
-        /// The query.
         query: String,
         /// A file with `USER:PASSWORD` or a bearer token.
         credentials_file: Option<PathBuf>,

@@ -52,7 +52,6 @@ impl Series {
         self.samples.is_empty()
     }
 
-    /// The newest sample.
     #[must_use]
     pub fn last(&self) -> Option<Sample> {
         self.samples.last().copied()
@@ -98,7 +97,6 @@ impl Series {
         self.samples.binary_search_by_key(&at, |s| s.at).ok().map(|i| self.samples[i].value)
     }
 
-    /// Returns the samples after `since`.
     #[must_use]
     pub fn after(&self, since: Timestamp) -> &[Sample] {
         &self.samples[self.samples.partition_point(|s| s.at <= since)..]

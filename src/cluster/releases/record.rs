@@ -39,7 +39,6 @@ impl ReleaseKind {
     }
 }
 
-/// The record of a release.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct ReleaseRecord {
     /// The start of the cluster's first release. A deleted cluster with the same prefix had another one.

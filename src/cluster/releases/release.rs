@@ -51,7 +51,6 @@ impl ReleaseState {
         [(Self::Trial, "trial"), (Self::Accepted, "accepted"), (Self::Rejected, "rejected")];
 }
 
-/// The release of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Release {
     /// Higher than that of every earlier release.
@@ -87,7 +86,6 @@ impl Release {
         Some(Self { number, state, in_use, other, has_extra })
     }
 
-    /// The tag of this release.
     #[must_use]
     pub fn tag(&self, prefix: &str) -> String {
         let Self { number, state, in_use, other, has_extra } = self;
@@ -153,7 +151,6 @@ pub fn replaces_tag(droplet: DropletId, at: Timestamp) -> String {
     format!("dropscale-replaces:{droplet}:{}", at.as_second())
 }
 
-/// Parses [`replaces_tag`].
 #[must_use]
 pub fn parse_replaces(tag: &str) -> Option<(DropletId, Timestamp)> {
     if let TagValue::Replaces(droplet, at) = Tag::parse(tag)?.value { Some((droplet, at)) } else { None }

@@ -7,7 +7,6 @@ use serde::Serialize;
 /// What a release found out about a version.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Verdict {
-    /// It works.
     Works {
         /// About how many requests the new droplets have answered.
         requests: f64,
@@ -46,28 +45,16 @@ pub enum ReleaseFailure {
     NotStarted,
     /// A droplet fails its health check.
     #[error("{name} fails the load balancer's health check")]
-    Unhealthy {
-        /// The droplet's name.
-        name: String,
-    },
+    Unhealthy { name: String },
     /// A droplet is off or has left the load balancer.
     #[error("{name} no longer gets requests")]
-    Stopped {
-        /// The droplet's name.
-        name: String,
-    },
+    Stopped { name: String },
     /// The health of a droplet is still unknown.
     #[error("the load balancer does not report the health of {name}")]
-    HealthUnknown {
-        /// The droplet's name.
-        name: String,
-    },
+    HealthUnknown { name: String },
     /// A droplet without a load balancer is off, or its check fails or cannot run.
     #[error("{name} is off or does not pass `clone.check`")]
-    Worker {
-        /// The droplet's name.
-        name: String,
-    },
+    Worker { name: String },
     /// The load balancer answers more requests with an error.
     #[error("{:.1}% of all responses are server errors, {:.1}% before", since * 100.0, before * 100.0)]
     Errors {

@@ -29,7 +29,6 @@ pub enum DropletStatus {
     Active,
     /// Powered off; still billed.
     Off,
-    /// Archived.
     Archive,
     /// A status that dropscale does not know.
     Unknown,
@@ -50,16 +49,13 @@ impl fmt::Display for DropletStatus {
 /// The part of its memory that an idle droplet has available.
 pub const IDLE_FREE_MEMORY: f64 = 0.7;
 
-/// A droplet size.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Size {
     /// The API's name, such as `s-1vcpu-1gb`.
     pub slug: String,
     /// Virtual processors, at least 1.
     pub vcpus: u32,
-    /// Memory in MiB.
     pub memory_mib: u64,
-    /// Disk in GiB.
     pub disk_gib: u64,
     /// The price, if the API reports it.
     pub price: Option<Price>,
@@ -79,7 +75,6 @@ impl Size {
     }
 }
 
-/// An address of a droplet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Address {
     /// The IP address as the API writes it.
@@ -94,9 +89,7 @@ pub struct Address {
 /// An image or snapshot that droplets are created from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Image {
-    /// Its id.
     pub id: u64,
-    /// Its name.
     pub name: String,
     /// Its operating system, such as `Ubuntu`. The name of a public image has only the version.
     pub distribution: Option<String>,
@@ -110,20 +103,16 @@ pub struct Image {
     pub droplet: Option<DropletId>,
 }
 
-/// A droplet.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Droplet {
-    /// Its id.
     pub id: DropletId,
     /// Its name, which is not unique.
     pub name: String,
-    /// Its status.
     pub status: DropletStatus,
     /// True while DigitalOcean is working on it and refuses other changes.
     pub locked: bool,
     /// The time of its creation, by the server's clock.
     pub created_at: Timestamp,
-    /// Its size.
     pub size: Size,
     /// The slug of its region.
     pub region: String,
@@ -131,9 +120,7 @@ pub struct Droplet {
     pub image: Option<Image>,
     /// The id of its VPC.
     pub vpc: Option<String>,
-    /// Its tags.
     pub tags: Vec<String>,
-    /// Its addresses.
     pub addresses: Vec<Address>,
     /// The API's names of enabled features, such as `monitoring`.
     pub features: Vec<String>,

@@ -7,13 +7,9 @@ use crate::cluster::{ClusterSpec, Droplet, DropletId, LoadBalancer};
 /// A cloud firewall. It protects the droplets that it lists, and those with one of its tags.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Firewall {
-    /// Its id.
     pub id: String,
-    /// Its name.
     pub name: String,
-    /// The droplets that it lists.
     pub droplets: Vec<DropletId>,
-    /// Its tags.
     pub tags: Vec<String>,
     /// The tags that its rules allow as sources or destinations.
     #[serde(skip)]

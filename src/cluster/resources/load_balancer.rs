@@ -62,12 +62,9 @@ pub enum Health {
     Unknown,
 }
 
-/// A load balancer.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct LoadBalancer {
-    /// Its id.
     pub id: LoadBalancerId,
-    /// Its name.
     pub name: String,
     /// The API's `status`: `new`, `active` or `errored`.
     pub status: String,

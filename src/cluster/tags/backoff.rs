@@ -109,7 +109,6 @@ impl Backoff {
         Some(Self { until, failures, class })
     }
 
-    /// The tag of this backoff.
     #[must_use]
     pub fn tag(&self, prefix: &str) -> String {
         format!("dropscale:backoff:{prefix}:{}:{}:{}", self.until.as_second(), self.failures, self.class.word())
@@ -122,7 +121,6 @@ impl Backoff {
         elapsed(now, self.until) > longest.max(Duration::from_secs(3600)) + Duration::from_secs(60)
     }
 
-    /// The rest of it.
     #[must_use]
     pub fn remaining(&self, now: Timestamp) -> Option<Duration> {
         Some(elapsed(now, self.until)).filter(|left| !left.is_zero())

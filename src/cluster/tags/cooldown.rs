@@ -21,7 +21,6 @@ impl Marker {
         if let TagValue::Marker(marker) = Tag::of(prefix, tag)?.value { Some(marker) } else { None }
     }
 
-    /// The tag of this marker.
     #[must_use]
     pub fn tag(self, prefix: &str) -> String {
         format!("scaling-{prefix}-{}", self.at.as_second())
@@ -46,7 +45,6 @@ impl Marker {
 /// A pause of autoscaling, which every machine respects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Pause {
-    /// The end of the pause.
     pub until: Timestamp,
 }
 
@@ -59,7 +57,6 @@ impl Pause {
         if let TagValue::Pause(pause) = Tag::of(prefix, tag)?.value { Some(pause) } else { None }
     }
 
-    /// The tag of this pause.
     #[must_use]
     pub fn tag(self, prefix: &str) -> String {
         format!("dropscale:pause:{prefix}:{}", self.until.as_second())

@@ -15,7 +15,6 @@ pub(crate) fn host_label(name: &str) -> String {
     host.to_ascii_lowercase()
 }
 
-/// Parses a Unix timestamp in seconds.
 pub(crate) fn parse_unix_seconds(text: &str) -> Option<Timestamp> {
     if text.is_empty() || !text.bytes().all(|b| b.is_ascii_digit()) {
         return None;

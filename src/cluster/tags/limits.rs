@@ -63,7 +63,6 @@ impl TemporaryLimits {
         limits
     }
 
-    /// Their tag.
     #[must_use]
     pub fn tag(&self, prefix: &str) -> String {
         let Self { at, until, min, max } = *self;

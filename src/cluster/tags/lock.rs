@@ -67,7 +67,6 @@ impl Lock {
         Some(Self { at: parse_unix_seconds(at)?, nonce: Nonce::parse(nonce)?, host, suffix: suffix.to_owned() })
     }
 
-    /// The tag of this lock.
     #[must_use]
     pub fn tag(&self, prefix: &str) -> String {
         format!("dropscale:claim:{prefix}:{}:{}{}", self.at.as_second(), self.nonce, self.suffix)

@@ -22,7 +22,6 @@ impl Nonce {
     /// The length of an operation's nonce. Those of its clones are longer.
     pub(super) const DIGITS: usize = 16;
 
-    /// The nonce for this number.
     #[must_use]
     pub fn new(number: u64) -> Self {
         Self(format!("{number:016x}"))

@@ -20,7 +20,6 @@ pub struct Presence {
     pub min: usize,
     /// Its maximum.
     pub max: usize,
-    /// Its name.
     pub host: String,
 }
 
@@ -56,7 +55,6 @@ impl Presence {
         parts.next().is_none().then_some(Self { at, is_on, min, max, host })
     }
 
-    /// Its tag.
     #[must_use]
     pub fn tag(&self, prefix: &str) -> String {
         let Self { at, is_on, min, max, host } = self;

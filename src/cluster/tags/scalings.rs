@@ -15,7 +15,6 @@ use crate::sort::Sort;
 const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
 const MAX_ENTRIES: usize = 100;
 
-/// A scaling of the cluster.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct ScalingRecord {
     /// When it started, by the server's clock.
@@ -24,7 +23,6 @@ pub struct ScalingRecord {
     pub from: usize,
     /// How many there should be afterwards.
     pub to: usize,
-    /// Why.
     pub reason: RecordedReason,
     /// The machine that did it.
     pub host: String,
@@ -145,7 +143,6 @@ impl ScalingRecord {
         entries
     }
 
-    /// Its tag.
     #[must_use]
     pub fn tag(&self, prefix: &str) -> String {
         let Self { at, from, to, reason, host } = self;

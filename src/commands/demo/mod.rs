@@ -23,7 +23,6 @@ use crate::simulator::{self, Flaw, Scenario, SharedWorld, World, http};
 use crate::tui::{DemoVersions, Options};
 use crate::worker::{AccountSetup, ClusterSetup, DemoCommand, Setup};
 
-/// The arguments of `demo`.
 #[derive(Debug, Clone, Args)]
 pub struct DemoArgs {
     /// Name of a scenario, or a scenario file
@@ -40,7 +39,6 @@ const RANGE: Duration = Duration::from_secs(3600);
 
 const CONFIG: &str = include_str!("../../../assets/demo.toml");
 
-/// Runs the command.
 pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console: Console) -> Result<Exit, Failure> {
     let scenario = Scenario::named_or_file(&args.scenario)?;
     let mut cluster = cluster(&scenario)?;

@@ -17,7 +17,6 @@ use crate::release::PastRelease;
 use crate::scaling::{OperationKind, Phase};
 use crate::sort::Sort;
 
-/// The records of one operation.
 struct RecordedOperation<'a> {
     first: &'a Record,
     last: &'a Record,
@@ -165,7 +164,6 @@ fn operation_row(operation: &RecordedOperation, style: Style) -> Vec<Cell> {
     row
 }
 
-/// The row of a record.
 fn step(record: &Record, style: Style) -> Vec<Cell> {
     let text = |text: &Option<String>| text.clone().unwrap_or_default();
     let (result, ink) = match record.event {

@@ -32,7 +32,6 @@ impl NewFile {
         Ok(Self { text, replaces: old.is_some() })
     }
 
-    /// Writes the file.
     pub fn write(&self, path: &Path, cluster: &NewCluster) -> Result<(), Failure> {
         let written = if self.replaces { replace(path, &self.text) } else { write_new(path, &self.text) };
         written.map_err(|error| failed(path, cluster, &error))

@@ -106,7 +106,6 @@ impl SetupPlan {
     }
 }
 
-/// Runs the command.
 pub async fn run(
     args: &InitArgs,
     global: &Global,

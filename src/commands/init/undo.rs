@@ -27,7 +27,6 @@ impl From<UndoError> for Failure {
     }
 }
 
-/// Runs the command.
 pub async fn undo(args: &InitArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let spec = session.spec();
     let has_twin =

@@ -74,7 +74,6 @@ impl FormerPlace {
     }
 }
 
-/// The removal of one clone.
 pub struct Removal<'a> {
     pub work: &'a DropletWork<'a>,
     pub clone: &'a TaggedClone,

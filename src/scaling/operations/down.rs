@@ -62,7 +62,6 @@ impl OperationKind {
         self.phases.last() == Some(&Phase::Mark)
     }
 
-    /// Returns true for [`Self::REMOVE_IDLE`].
     pub(crate) fn removes_idle(&self) -> bool {
         self == Self::DOWN && self.is_recovery()
     }

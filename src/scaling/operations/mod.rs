@@ -29,7 +29,6 @@ use crate::cluster::{ClusterSpec, DropletId, Member, Observation, TemporaryLimit
 use crate::policy::{Policy, Refusal};
 use crate::release::Deployment;
 
-/// What an operation changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
     /// Adds this many clones.
@@ -44,7 +43,6 @@ pub enum Change {
     Attach(DropletId),
     /// Puts all clones back that no person has taken out.
     AttachAll,
-    /// Powers a droplet on.
     PowerOn(DropletId),
     /// Starts a release, or takes it back.
     Deploy(Deployment),
@@ -80,7 +78,6 @@ impl OperationKind {
         Self::ROLL,
     ];
 
-    /// Returns the kind with this key.
     #[must_use]
     pub fn find(key: &str) -> Option<&'static Self> {
         Self::ALL.into_iter().find(|kind| kind.key == key)

@@ -11,7 +11,6 @@ use crate::scaling::run::Run;
 use crate::scaling::{Change, OperationKind, Phase, Plan};
 
 impl OperationKind {
-    /// Powers a droplet on.
     pub const POWER_ON: &'static Self = &Self {
         key: "power_on",
         name: "Power-on",
@@ -28,7 +27,6 @@ impl OperationKind {
 
 const ON: Achievement = Achievement::new(["is on"; 2]);
 
-/// Plans to power this droplet on.
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let member = context.find_managed(id, |_| power_on_command(id))?;
     if !member.is_off() {
@@ -42,7 +40,6 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 }
 
 impl Run {
-    /// Powers the planned droplet on.
     pub async fn power_on(&self) -> Result<Vec<DropletResult>, Stop> {
         self.work_on_one(async |work, observation, member| {
             let active = power::power_on(work, &member.droplet).await?;

@@ -38,7 +38,6 @@ impl OperationKind {
 const REBOOTED: Achievement = Achievement::new(["was rebooted and is back in service"; 2]);
 const REBOOTED_OUTSIDE: Achievement = Achievement::new(["was rebooted and stays out of service"; 2]);
 
-/// Plans to reboot this droplet.
 pub fn plan(id: DropletId, method: RebootMethod, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
     let doctl = |_: &Member| format!("doctl compute droplet-action {} {id}", method.action().replace('_', "-"));
@@ -108,7 +107,6 @@ fn check_spare(droplet: &Droplet, observation: &Observation, min: usize) -> Resu
 }
 
 impl Run {
-    /// Reboots the planned droplet.
     pub async fn reboot(&self, method: RebootMethod) -> Result<Vec<DropletResult>, Stop> {
         self.work_on_one(async |work, observation, member| {
             let (droplet, name) = (&member.droplet, &member.droplet.name);

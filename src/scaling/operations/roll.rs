@@ -82,7 +82,6 @@ pub fn plan(task: &RollingTask, context: &PlanContext<'_>) -> Result<Plan, Refus
 }
 
 impl Run {
-    /// Runs the task on its droplets.
     pub async fn roll(&self, task: &RollingTask) -> Result<Vec<DropletResult>, Stop> {
         let (observation, planned) = self.lock_cluster().await?;
         let observation = &*observation;

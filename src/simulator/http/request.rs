@@ -9,7 +9,6 @@ use crate::simulator::ApiError;
 const DEFAULT_PAGE_SIZE: usize = 20;
 const MAX_PAGE_SIZE: usize = 200;
 
-/// A parsed request.
 #[derive(Debug, Clone, Default)]
 pub struct Request {
     pub method: &'static str,

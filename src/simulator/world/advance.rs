@@ -18,7 +18,6 @@ const DROPLETS_PER_MS: usize = 100;
 const SERVER_PORT: u16 = 80;
 
 impl World {
-    /// Advances time to `now_ms`.
     pub fn advance(&mut self, now_ms: i64) {
         while self.now_ms < now_ms {
             let next = now_ms.min(self.next_sample_ms).min(self.now_ms + MAX_STEP_MS);

@@ -13,7 +13,6 @@ impl World {
         &self.balancers
     }
 
-    /// Returns one load balancer.
     pub fn balancer(&self, id: &str) -> Result<&Balancer, ApiError> {
         self.balancers.iter().find(|balancer| balancer.id == id).ok_or_else(ApiError::not_found)
     }
@@ -36,7 +35,6 @@ impl World {
         Ok(id)
     }
 
-    /// Adds droplets by id.
     pub fn add_members(&mut self, id: &str, droplets: &[u64]) -> Result<(), ApiError> {
         if let Some(unknown) = droplets.iter().find(|id| !self.droplets.contains_key(id)) {
             return Err(ApiError::unprocessable(format!("Droplet {unknown} does not exist")));
@@ -54,7 +52,6 @@ impl World {
         })
     }
 
-    /// Removes droplets by id.
     pub fn remove_members(&mut self, id: &str, droplets: &[u64]) -> Result<(), ApiError> {
         self.change_balancer(id, |balancer| {
             balancer.members.retain(|id, _| !droplets.contains(id));

@@ -142,7 +142,6 @@ impl World {
         Ok(())
     }
 
-    /// Returns the firewalls.
     #[must_use]
     pub fn firewalls(&self) -> Vec<Firewall> {
         let base = self.droplets().find(|droplet| droplet.name == self.scenario.cluster.base);
@@ -181,7 +180,6 @@ impl World {
         (1..).zip((2..=self.pool_members().len()).rev()).filter_map(event).collect()
     }
 
-    /// Deletes a droplet.
     pub fn delete_droplet(&mut self, id: u64) -> Result<(), ApiError> {
         self.droplet(id)?;
         if self.has_running_action(id) {
@@ -262,7 +260,6 @@ impl World {
         Ok(self.add_action(id, method.action(), Some(duration_ms)))
     }
 
-    /// Cuts a droplet's power.
     pub fn cut_power(&mut self, id: u64) -> Result<Action, ApiError> {
         self.idle_droplet(id)?;
         if !self.power_off(id) {
@@ -271,7 +268,6 @@ impl World {
         Ok(self.add_action(id, "power_off", Some(0)))
     }
 
-    /// Powers a droplet on.
     pub fn power_on(&mut self, id: u64) -> Result<Action, ApiError> {
         self.idle_droplet(id)?;
         let duration_ms = ms(self.scenario.boot.shutdown);
@@ -286,7 +282,6 @@ impl World {
         Ok(action)
     }
 
-    /// Returns one action.
     pub fn action(&self, id: u64) -> Result<&Action, ApiError> {
         self.actions.iter().find(|action| action.id == id).ok_or_else(ApiError::not_found)
     }

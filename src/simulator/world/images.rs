@@ -19,12 +19,9 @@ pub enum Flaw {
     Errors,
 }
 
-/// An image or snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Image {
-    /// Its id.
     pub id: u64,
-    /// Its name.
     pub name: String,
     /// When it was created, in milliseconds since 1970.
     pub created_at_ms: i64,
@@ -34,12 +31,10 @@ pub struct Image {
     pub min_disk_gib: u64,
     /// Where droplets can be created from it.
     pub region: String,
-    /// What is wrong with it.
     pub flaw: Flaw,
 }
 
 impl World {
-    /// Returns all snapshots.
     #[must_use]
     pub fn images(&self) -> &[Image] {
         &self.images

@@ -35,11 +35,9 @@ impl FormerDroplet {
 /// What a resource has cost this month.
 #[derive(Debug, Clone)]
 pub struct Charge {
-    /// The droplet, if it is one.
     pub droplet: Option<u64>,
     /// The UUID of a load balancer.
     pub uuid: Option<String>,
-    /// What it is.
     pub description: String,
     /// The price in US dollars.
     pub amount: f64,

@@ -51,7 +51,6 @@ impl World {
         id
     }
 
-    /// Deletes a snapshot.
     pub fn delete_snapshot(&mut self, id: u64) {
         self.images.retain(|image| image.id != id);
     }
@@ -61,14 +60,12 @@ impl World {
         self.remove(id);
     }
 
-    /// Renames a droplet.
     pub fn rename(&mut self, id: u64, name: &str) {
         if let Some(droplet) = self.droplets.get_mut(&id) {
             name.clone_into(&mut droplet.name);
         }
     }
 
-    /// Renames a load balancer.
     pub fn rename_balancer(&mut self, id: &str, name: &str) {
         if let Some(balancer) = self.balancers.iter_mut().find(|balancer| balancer.id == id) {
             name.clone_into(&mut balancer.name);

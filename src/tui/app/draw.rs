@@ -13,7 +13,6 @@ use crate::tui::header::draw_header;
 use crate::tui::view::{Context, Hint, Target};
 
 impl App {
-    /// Draws a frame.
     pub fn draw(&mut self, frame: &mut Frame) {
         self.update_time();
         let now = Instant::now();

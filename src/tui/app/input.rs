@@ -60,7 +60,6 @@ impl App {
         }
     }
 
-    /// Does what a key does.
     pub(in crate::tui) fn press(&mut self, action: KeyAction) {
         let is_watched = self.context().cluster.group.is_some() && self.tab() != Tab::Clusters;
         if self.overlay.is_none() && action.needs_configuration() && is_watched {

@@ -73,7 +73,6 @@ pub fn confirm(key: &str, droplet: Option<DropletId>) -> Vec<Effect> {
     }]
 }
 
-/// A confirmation.
 pub struct Confirm {
     question: Question,
     is_accept_selected: bool,
@@ -87,7 +86,6 @@ pub struct Confirm {
 }
 
 impl Confirm {
-    /// Asks this question.
     #[must_use]
     pub fn new(question: Question) -> Self {
         let opened_at = Instant::now();

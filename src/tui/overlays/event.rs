@@ -19,7 +19,6 @@ pub struct EventDetails {
 }
 
 impl EventDetails {
-    /// Shows this event.
     #[must_use]
     pub fn new(event: Event) -> Self {
         Self { event, scroll: 0 }

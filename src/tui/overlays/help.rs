@@ -24,7 +24,6 @@ const SYMBOLS: [(&str, &str); 6] = [
 /// The width of a column of keys.
 const COLUMN_WIDTH: u16 = 55;
 
-/// The help.
 pub struct Help {
     /// The keys of the page behind it.
     hints: Vec<Hint>,

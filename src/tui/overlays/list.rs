@@ -22,9 +22,7 @@ const MAX_HEIGHT: u16 = 22;
 /// The index of the entry that the text itself is.
 const TYPED: u64 = u64::MAX;
 
-/// An entry of a list.
 pub struct ListEntry {
-    /// What it is.
     pub label: String,
     /// More about it, such as its key.
     pub detail: String,
@@ -45,7 +43,6 @@ impl ListEntry {
     }
 }
 
-/// A list of entries.
 pub struct List {
     title: String,
     entries: Vec<ListEntry>,
@@ -58,7 +55,6 @@ pub struct List {
 }
 
 impl List {
-    /// Returns a list with this title.
     pub fn new(title: impl Into<String>, entries: Vec<ListEntry>) -> Self {
         Self {
             title: title.into(),
@@ -81,7 +77,6 @@ impl List {
         Self { parser: Some(parser), ..self }
     }
 
-    /// Selects an entry.
     #[must_use]
     pub fn select(self, index: usize) -> Self {
         Self { selection: RowSelection::new(index as u64), ..self }

@@ -18,7 +18,6 @@ pub struct LineDetails {
 }
 
 impl LineDetails {
-    /// Shows this line.
     #[must_use]
     pub fn new(line: LogLine) -> Self {
         Self { line, scroll: 0 }

@@ -18,7 +18,6 @@ use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::account::configured_cluster;
 use crate::tui::widgets::{DropletTable, RowSelection, droplet_records, indented, rows_of};
 
-/// The page of the account.
 #[derive(Default)]
 pub struct AccountPage {
     selection: RowSelection,

@@ -37,7 +37,6 @@ fn metrics(context: &Context) -> Vec<Metric> {
 }
 
 impl LargeChart {
-    /// Shows this metric.
     #[must_use]
     pub fn new(metric: Metric) -> Self {
         Self { metric, cursor: TimeCursor::default() }

@@ -16,7 +16,6 @@ use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{Autoscaler, RowSelection, Value, draw_story, panel, rows_of};
 use crate::worker::ClusterState;
 
-/// The page of all clusters.
 pub struct ClustersPage {
     selection: RowSelection,
 }

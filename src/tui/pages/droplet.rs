@@ -38,7 +38,6 @@ const MIN_CHART: (u16, u16) = (34, 6);
 
 const MAX_NOTICES: usize = 2;
 
-/// The page of a droplet.
 pub struct DropletPage {
     id: DropletId,
     scroll: u16,
@@ -61,7 +60,6 @@ pub fn copyable_texts(member: &Member) -> Vec<(&'static str, String)> {
 }
 
 impl DropletPage {
-    /// Shows this droplet.
     #[must_use]
     pub fn new(id: DropletId) -> Self {
         Self { id, scroll: 0, shows_history: false }

@@ -24,13 +24,11 @@ impl DropletList {
         Self { selection: selected.map(|id| RowSelection::new(id.0)).unwrap_or_default(), has_panels: false }
     }
 
-    /// Draws the droplets as rows.
     pub fn draw_rows(&mut self, frame: &mut Frame, area: Rect, table: &DropletTable) {
         self.has_panels = false;
         table.draw(frame, area, &mut self.selection);
     }
 
-    /// Draws the droplets as panels.
     pub fn draw_panels(&mut self, frame: &mut Frame, area: Rect, context: &Context, grid: PanelGrid) {
         self.has_panels = true;
         DropletTable::steady(context).draw_panels(frame, area, grid, &mut self.selection);

@@ -28,7 +28,6 @@ use crate::tui::widgets::{
 };
 use crate::worker::{Event, EventKind};
 
-/// The page of events.
 pub struct EventsPage {
     selection: RowSelection,
     cursor: TimeCursor,

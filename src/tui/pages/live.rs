@@ -21,7 +21,6 @@ const PROGRAMS_WIDTH: u16 = 80;
 const CHARTS: [(Gauge, u16); 4] =
     [(Gauge::Cpu, 0), (Gauge::Outbound, 80), (Gauge::Connections, 110), (Gauge::Memory, WIDE)];
 
-/// The live page.
 pub struct LivePage {
     droplets: DropletList,
 }

@@ -35,7 +35,6 @@ const MIN_HEIGHT_WITH_PANELS: u16 = 48;
 const ABOVE_PANELS: u16 = 22;
 const BELOW_PANELS: u16 = 9;
 
-/// The overview.
 pub struct Overview {
     droplets: DropletList,
     enlarged: Option<Enlarged>,

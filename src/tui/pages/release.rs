@@ -37,10 +37,8 @@ const MIN_HEIGHT_WITH_EVENTS: u16 = 30;
 /// The rows of the charts at least.
 const MIN_CHART: u16 = 5;
 
-/// The page of the release.
 pub struct ReleasePage;
 
-/// One of the two versions.
 struct VersionState<'a> {
     name: String,
     clones: Vec<&'a Member>,

@@ -12,7 +12,6 @@ pub enum Multiplexer {
     /// Nothing.
     #[default]
     None,
-    /// tmux.
     Tmux,
     /// GNU screen.
     Screen,

@@ -14,7 +14,6 @@ use super::tty::TerminalOutput;
 const BEGIN: &str = "\x1b[?2026h";
 const END: &str = "\x1b[?2026l";
 
-/// The screen of an [`TerminalOutput`].
 pub struct Screen<O> {
     output: O,
     /// The sequences of the next write. Its memory is reused.

@@ -107,7 +107,6 @@ pub fn read_input(tty: Arc<Tty>, input: Sender<Event>, control: Sender<Control>)
     Ok(())
 }
 
-/// Stops this process.
 pub fn stop_self() -> io::Result<()> {
     Ok(kill_process(getpid(), Signal::STOP)?)
 }

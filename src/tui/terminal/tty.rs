@@ -41,7 +41,6 @@ const UNKNOWN_SIZE: Size = Size::new(80, 24);
 /// The terminal on standard input and output.
 pub struct Tty {
     original: Termios,
-    /// Whether the mouse is used.
     mouse: bool,
     entered: AtomicBool,
     /// Held while another program reads the input.
@@ -176,7 +175,6 @@ pub trait TerminalOutput {
     /// Writes everything, however long it takes.
     fn write_frame(&self, bytes: &[u8]) -> io::Result<()>;
 
-    /// Returns the current size.
     fn size(&self) -> io::Result<Size>;
 }
 

@@ -22,11 +22,9 @@ use crate::worker::ConnectionState;
 /// How long a failed operation stays visible.
 const SHOW_FAILURE: Duration = Duration::from_secs(600);
 
-/// What the autoscaler is doing.
 pub struct Autoscaler {
     /// Two or three words.
     pub title: String,
-    /// The style of the title.
     pub style: Style,
     /// Why, in one sentence.
     pub reason: String,

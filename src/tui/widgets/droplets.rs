@@ -92,13 +92,11 @@ impl<'a> DropletTable<'a> {
         &self.members
     }
 
-    /// Returns the number of droplets.
     #[must_use]
     pub fn count(&self) -> usize {
         self.members.len()
     }
 
-    /// Returns the ids of the droplets.
     #[must_use]
     pub fn ids(&self) -> Vec<u64> {
         self.members.iter().map(|member| member.droplet.id.0).collect()

@@ -15,11 +15,9 @@ const EMPTY_BRAILLE: u32 = 0x2800;
 /// A lower graph is nearly all edge, and each change of style costs bytes.
 const MIN_HEIGHT_WITH_FILL: u16 = 4;
 
-/// The values of a graph.
 pub struct Curve<'a> {
     /// `None` leaves a gap.
     pub values: &'a [Option<f64>],
-    /// The value at the top.
     pub top: f64,
     /// Returns the style of the value with this index, at this height.
     pub style: &'a dyn Fn(usize, f64) -> Style,

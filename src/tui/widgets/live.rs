@@ -32,7 +32,6 @@ const ZOOMS_S: [i64; 4] = [1, 3, 6, 15];
 /// How far the keys for a page move.
 const PAGE_S: i64 = 60;
 
-/// Returns the style of a live value.
 #[must_use]
 pub fn gauge_style(theme: &Theme, gauge: Gauge, value: f64) -> Style {
     if gauge.is_percent() && value >= BUSY_PERCENT { theme.busy } else { theme.calm }

@@ -67,7 +67,6 @@ impl Period {
         columns.checked_sub(usize::try_from(back.max(0)).ok()? + 1)
     }
 
-    /// Returns the start of a column.
     #[must_use]
     pub fn start_of(self, column: usize, columns: usize) -> Option<Timestamp> {
         let length = self.column_ms(columns);

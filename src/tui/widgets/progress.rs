@@ -17,9 +17,7 @@ use crate::tui::format::clock;
 use crate::tui::view::Context;
 use crate::worker::ConnectionState;
 
-/// An operation on the cluster.
 pub struct RunningOperation<'a> {
-    /// Its progress.
     pub state: Cow<'a, OperationState>,
     /// Who does what.
     pub title: String,

@@ -22,7 +22,6 @@ pub struct RowSelection {
 }
 
 impl RowSelection {
-    /// Starts with this row.
     #[must_use]
     pub fn new(id: u64) -> Self {
         Self { id: Some(id), ..Self::default() }

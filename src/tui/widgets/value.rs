@@ -56,7 +56,6 @@ impl Value {
         }
     }
 
-    /// Returns the value.
     #[must_use]
     pub fn get(&self) -> Option<f64> {
         self.number

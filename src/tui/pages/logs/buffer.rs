@@ -20,7 +20,6 @@ pub struct LogBuffer {
     filter: LineFilter,
 }
 
-/// The lines to show.
 #[derive(Default, PartialEq, Eq)]
 pub struct LineFilter {
     /// A part of the message, the program or the droplet, in lower case.

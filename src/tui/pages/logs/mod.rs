@@ -42,7 +42,6 @@ const STEP: SignedDuration = SignedDuration::from_mins(1);
 const CHART_ROWS: u16 = 8;
 const MIN_HEIGHT_WITH_CHARTS: u16 = 30;
 
-/// The page of logs.
 #[derive(Default)]
 pub struct LogsPage {
     scope: LogScope,

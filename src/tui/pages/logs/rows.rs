@@ -24,7 +24,6 @@ impl LogColumns {
         self.source = self.source.max(line.source.len());
     }
 
-    /// Returns a line in one row.
     pub fn row(&self, context: &Context, line: &LogLine, width: usize) -> Line<'static> {
         let theme = context.theme();
         let mut row = Line::from(Span::styled(clock(line.at, &context.options.zone) + " ", theme.label));

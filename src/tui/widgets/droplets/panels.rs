@@ -23,7 +23,6 @@ const MAX_HEIGHT: u16 = 14;
 /// The columns of a panel for each of its rows that look best.
 const BEST_SHAPE: u16 = 4;
 
-/// An arrangement of panels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PanelGrid {
     columns: u16,
