@@ -28,7 +28,6 @@ pub enum Column {
 
 impl Column {
     /// Returns all columns except the name, in their default order.
-    #[must_use]
     pub fn all() -> Vec<Self> {
         let metrics = Metric::ALL
             .into_iter()
@@ -50,7 +49,6 @@ impl Column {
     }
 
     /// Returns its name in the configuration.
-    #[must_use]
     pub fn key(self) -> &'static str {
         match self {
             Self::Name => "name",
@@ -67,13 +65,11 @@ impl Column {
     }
 
     /// Returns the column with this name in the configuration.
-    #[must_use]
     pub fn from_key(key: &str) -> Option<Self> {
         Self::all().into_iter().chain([Self::Name]).find(|column| column.key() == key)
     }
 
     /// Returns its title in the table.
-    #[must_use]
     pub fn title(self) -> &'static str {
         match self {
             Self::Name => "NAME",
@@ -89,7 +85,6 @@ impl Column {
         }
     }
 
-    #[must_use]
     pub fn describe(self) -> &'static str {
         match self {
             Self::Name => "name",

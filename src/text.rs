@@ -6,7 +6,6 @@ use std::borrow::Cow;
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// Removes control and invisible characters. Tabs and line ends become spaces, so that words stay apart.
-#[must_use]
 pub fn clean(text: &str) -> Cow<'_, str> {
     if text.chars().all(is_safe) {
         return Cow::Borrowed(text);
@@ -19,7 +18,6 @@ pub fn clean(text: &str) -> Cow<'_, str> {
 }
 
 /// Makes control and invisible characters visible, such as `\x1b`. Tabs stay.
-#[must_use]
 pub fn escape(text: &str) -> Cow<'_, str> {
     if text.chars().all(is_safe) {
         return Cow::Borrowed(text);
@@ -36,7 +34,6 @@ pub fn escape(text: &str) -> Cow<'_, str> {
 }
 
 /// Returns true unless a character is a control character, a directional mark, or another invisible character.
-#[must_use]
 pub fn is_safe(c: char) -> bool {
     let is_invisible = matches!(c,
         '\u{ad}' | '\u{61c}' | '\u{180e}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}'
@@ -45,7 +42,6 @@ pub fn is_safe(c: char) -> bool {
 }
 
 /// Returns the ASCII character that looks most like this one.
-#[must_use]
 pub fn to_ascii(c: char) -> char {
     match c {
         ' '..='~' => c,
@@ -69,7 +65,6 @@ pub fn to_ascii(c: char) -> char {
 }
 
 /// Returns a text in at most `width` columns. If something is cut off, it ends in `…`.
-#[must_use]
 pub fn fit(text: &str, width: usize) -> String {
     let text = clean(text);
     if text.width() <= width {
@@ -85,7 +80,6 @@ pub fn fit(text: &str, width: usize) -> String {
 }
 
 /// Returns a name in at most `width` columns. Names differ at their end, so the middle is left out.
-#[must_use]
 pub fn fit_name(name: &str, width: usize) -> String {
     let name = clean(name);
     if name.width() <= width || width < 4 {
@@ -102,7 +96,6 @@ pub fn fit_name(name: &str, width: usize) -> String {
 }
 
 /// Returns true if a text contains `lowercase` in any case.
-#[must_use]
 pub fn contains_ignoring_case(text: &str, lowercase: &str) -> bool {
     if text.is_ascii() {
         find_ignoring_ascii_case(text, lowercase).is_some()
@@ -112,7 +105,6 @@ pub fn contains_ignoring_case(text: &str, lowercase: &str) -> bool {
 }
 
 /// Returns the byte at which a text contains `lowercase`, with its ASCII letters in any case.
-#[must_use]
 pub fn find_ignoring_ascii_case(text: &str, lowercase: &str) -> Option<usize> {
     let wanted = lowercase.as_bytes();
     let Some(first) = wanted.first() else { return Some(0) };
@@ -121,7 +113,6 @@ pub fn find_ignoring_ascii_case(text: &str, lowercase: &str) -> Option<usize> {
 }
 
 /// Starts a sentence.
-#[must_use]
 pub fn capitalize(text: &str) -> String {
     let mut characters = text.chars();
     characters.next().map_or_else(String::new, |first| first.to_uppercase().chain(characters).collect())
@@ -129,7 +120,6 @@ pub fn capitalize(text: &str) -> String {
 
 /// Adds flags to the `dropscale` commands in a message, so that they reach the same cluster. Commands are in backticks. Most
 /// modules write them without flags, since they do not know the command line.
-#[must_use]
 pub fn add_flags(message: &str, flags: &str) -> String {
     let complete = |(index, part): (usize, &str)| {
         let is_command = index % 2 == 1 && part.starts_with("dropscale ");

@@ -24,7 +24,6 @@ pub struct ChartColumn {
 }
 
 /// Divides the time into equal parts.
-#[must_use]
 pub fn columns(traffic: &Traffic, capacity: f64, serving: &[Option<usize>], count: usize) -> Vec<Option<ChartColumn>> {
     let ticks: Vec<Option<(f64, f64)>> = traffic
         .rates
@@ -46,7 +45,6 @@ pub fn columns(traffic: &Traffic, capacity: f64, serving: &[Option<usize>], coun
 }
 
 /// Draws columns, with a scale in droplets and times in UTC. Each line is at most 79 characters wide.
-#[must_use]
 pub fn draw(columns: &[Option<ChartColumn>], start: Timestamp, end: Timestamp, ascii: bool) -> String {
     let highest = columns.iter().flatten().map(|column| column.serving.max(column.busy)).fold(1.0, f64::max).ceil();
     // The number of droplets in a row.
@@ -78,7 +76,6 @@ pub fn draw(columns: &[Option<ChartColumn>], start: Timestamp, end: Timestamp, a
 }
 
 /// Explains the characters of the chart.
-#[must_use]
 pub fn legend(ascii: bool) -> &'static str {
     if ascii { "# busy  . spare  ! overloaded" } else { "█ busy  ░ spare  ! overloaded" }
 }

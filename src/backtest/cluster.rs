@@ -8,7 +8,6 @@ use crate::cluster::{
 };
 
 /// Returns an observation of a base droplet and its clones, all of them healthy.
-#[must_use]
 pub fn observe(spec: &ClusterSpec, at: Timestamp, count: usize, price: Option<Price>) -> Observation {
     let load_balancer = LoadBalancer {
         id: LoadBalancerId(spec.load_balancer.clone()),
@@ -44,7 +43,6 @@ pub fn observe(spec: &ClusterSpec, at: Timestamp, count: usize, price: Option<Pr
 }
 
 /// Returns a healthy droplet. The one with the id 0 is the base droplet.
-#[must_use]
 pub fn member(spec: &ClusterSpec, id: u64, created_at: Timestamp, price: Option<Price>) -> Member {
     let role = if id == 0 { Role::Base } else { Role::Clone };
     let droplet = Droplet {

@@ -38,7 +38,6 @@ fn in_seconds<S: serde::Serializer>(duration: &Duration, serializer: S) -> Resul
 
 impl ReplayOutcome {
     /// Adds up the ticks.
-    #[must_use]
     pub fn new(traffic: &Traffic, droplets: Droplets, ticks: &[Count], changes: Option<usize>) -> Self {
         let known = || traffic.rates.iter().zip(ticks).filter_map(|(rate, count)| Some(((*rate)?, count)));
         let is_overloaded = |(rate, count): &(f64, &Count)| *rate > OVERLOAD * droplets.capacity * count.serving as f64;

@@ -51,7 +51,6 @@ pub struct Droplets {
 
 /// Returns the part of a policy that can be replayed, or `None` if there is none. It acts where the configured one only
 /// advises.
-#[must_use]
 pub fn replayable(policy: &Policy) -> Option<Policy> {
     let has_targets = !policy.targets.is_empty();
     let known = |thresholds: &Thresholds| -> Thresholds {
@@ -79,7 +78,6 @@ pub fn replayable(policy: &Policy) -> Option<Policy> {
 }
 
 /// Lets a policy scale a cluster through this traffic. Forecasts also use the `earlier` requests per second.
-#[must_use]
 pub fn replay(
     traffic: &Traffic,
     earlier: &[Sample],

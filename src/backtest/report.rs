@@ -68,14 +68,12 @@ pub struct Report {
 }
 
 /// Returns a capacity that fits the highest rate and the maximum number of droplets.
-#[must_use]
 pub fn assumed_capacity(traffic: &Traffic, policy: &Policy) -> f64 {
     traffic.peak() / (policy.max as f64 * ASSUMED_PEAK_USAGE)
 }
 
 impl Report {
     /// Replays the traffic with each of these CPU targets, and with the configured policy.
-    #[must_use]
     pub fn new(input: BacktestInput, targets: &[f64], spec: &ClusterSpec, policy: &Policy) -> Self {
         let ignored = policy.metrics().filter(|metric| !replay::METRICS.contains(metric)).collect();
         // Nothing can be added within a spending limit while the price is unknown.
@@ -104,13 +102,11 @@ impl Report {
     }
 
     /// Returns the most interesting row: the configured one, or the one in the middle.
-    #[must_use]
     pub fn main_row(&self) -> Option<&ReportRow> {
         self.rows.iter().find(|row| row.is_configured).or_else(|| self.rows.get(self.rows.len() / 2))
     }
 
     /// Returns the report as JSON, with hourly means.
-    #[must_use]
     pub fn to_json(&self) -> Value {
         let BacktestInput { traffic, unit, droplets, capacity_origin, .. } = &self.input;
         let (origin, measured_at) = match capacity_origin {
@@ -170,7 +166,6 @@ impl Report {
 
 impl BacktestInput {
     /// Returns true if forecasts know enough earlier traffic.
-    #[must_use]
     pub fn can_forecast(&self) -> bool {
         self.earlier.first().is_some_and(|first| elapsed(first.at, self.traffic.start) >= LEARNING_PERIOD)
     }

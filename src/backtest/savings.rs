@@ -40,7 +40,6 @@ pub enum NoEstimate {
 }
 
 /// Returns the settings that a watched group is replayed with. Like a person would, it keeps two droplets if it has them.
-#[must_use]
 pub fn assumed_policy(observation: &Observation) -> Policy {
     let count = observation.serving().count();
     Policy {
@@ -52,7 +51,6 @@ pub fn assumed_policy(observation: &Observation) -> Policy {
 }
 
 /// Returns the mean price of the serving droplets, if all are known.
-#[must_use]
 pub fn mean_price(observation: &Observation) -> Option<Price> {
     let (cost, count) =
         (Cost::sum(observation.serving().map(|it| it.droplet.size.price)), observation.serving().count() as f64);
@@ -83,7 +81,6 @@ impl Savings {
     }
 
     /// Returns the period in words: `7d`.
-    #[must_use]
     pub fn period(&self) -> String {
         format_duration(Duration::from_secs((self.known.as_secs() + 43_200) / 86_400 * 86_400))
     }

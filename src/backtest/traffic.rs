@@ -26,7 +26,6 @@ pub struct Traffic {
 impl Traffic {
     /// Converts samples, oldest first, with any time between them. A sample is the mean since the previous one. Returns
     /// `None` if there are fewer than two.
-    #[must_use]
     pub fn new(samples: &[Sample]) -> Option<Self> {
         let step = i64::try_from(usual_step(samples)?.as_millis()).ok()?;
         // After a gap, a sample only covers its own step.
@@ -59,45 +58,38 @@ impl Traffic {
     }
 
     /// Returns the start of a tick.
-    #[must_use]
     pub fn time(&self, tick: usize) -> Timestamp {
         let ticks = i32::try_from(tick).unwrap_or(i32::MAX);
         self.start.saturating_add(SignedDuration::from_secs(30) * ticks).unwrap_or(Timestamp::MAX)
     }
 
     /// Returns the end of the last tick.
-    #[must_use]
     pub fn end(&self) -> Timestamp {
         self.time(self.rates.len())
     }
 
     /// Returns the length of the whole period.
-    #[must_use]
     pub fn duration(&self) -> Duration {
         duration(self.rates.len())
     }
 
     /// Returns for how long the traffic is known.
-    #[must_use]
     pub fn known(&self) -> Duration {
         duration(self.rates.iter().flatten().count())
     }
 
     /// Returns for how long it is unknown.
-    #[must_use]
     pub fn missing(&self) -> Duration {
         duration(self.rates.iter().filter(|rate| rate.is_none()).count())
     }
 
     /// Returns the highest rate.
-    #[must_use]
     pub fn peak(&self) -> f64 {
         self.rates.iter().flatten().copied().fold(0.0, f64::max)
     }
 }
 
 /// Returns the length of this many ticks.
-#[must_use]
 pub fn duration(ticks: usize) -> Duration {
     TICK * u32::try_from(ticks).unwrap_or(u32::MAX)
 }

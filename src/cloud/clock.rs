@@ -32,7 +32,6 @@ pub struct WrongClock(SignedDuration);
 
 impl WrongClock {
     /// Checks the result of [`ServerClock::offset`].
-    #[must_use]
     pub fn check(offset: Option<SignedDuration>) -> Option<Self> {
         offset.filter(|offset| offset.abs() > SignedDuration::from_secs(30)).map(Self)
     }
@@ -69,20 +68,17 @@ impl Clock for ServerClock {
 
 impl ServerClock {
     /// Returns a clock that equals `local` until the first response.
-    #[must_use]
     pub fn new(local: Arc<dyn Clock>) -> Self {
         Self { local, offset_ms: Arc::new(AtomicI64::new(UNKNOWN)), last_date: Arc::default() }
     }
 
     /// Returns the server's time, or the local time before the first response.
-    #[must_use]
     pub fn now(&self) -> Timestamp {
         let local = self.local.now();
         local.checked_add(self.offset().unwrap_or_default()).unwrap_or(local)
     }
 
     /// Returns how far the server is ahead of the local clock; `None` before the first response.
-    #[must_use]
     pub fn offset(&self) -> Option<SignedDuration> {
         match self.offset_ms.load(Ordering::Relaxed) {
             UNKNOWN => None,

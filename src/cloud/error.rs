@@ -40,7 +40,6 @@ pub enum CloudErrorKind {
 
 impl CloudErrorKind {
     /// Returns true if both are the same problem, even if the server asks to wait for different times.
-    #[must_use]
     pub fn is_same_problem(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::MissingScope { scope }, Self::MissingScope { scope: other }) => scope == other,
@@ -63,7 +62,6 @@ pub struct CloudError {
 
 impl CloudError {
     /// Returns true if the request may have been executed although it failed.
-    #[must_use]
     pub fn may_have_succeeded(&self) -> bool {
         match self.kind {
             CloudErrorKind::Unreachable | CloudErrorKind::InvalidResponse => true,
@@ -73,7 +71,6 @@ impl CloudError {
     }
 
     /// Returns true if the same request may succeed later.
-    #[must_use]
     pub fn is_transient(&self) -> bool {
         matches!(
             self.kind,
@@ -85,13 +82,11 @@ impl CloudError {
     }
 
     /// Returns true if the resource does not exist.
-    #[must_use]
     pub fn is_not_found(&self) -> bool {
         self.kind == CloudErrorKind::NotFound
     }
 
     /// Returns true for authentication and permission errors.
-    #[must_use]
     pub fn is_unauthorized(&self) -> bool {
         matches!(
             self.kind,
@@ -100,7 +95,6 @@ impl CloudError {
     }
 
     /// Returns the class that decides how long operations back off.
-    #[must_use]
     pub fn failure_class(&self) -> FailureClass {
         match self.kind {
             CloudErrorKind::AccountLimit => FailureClass::Limit,
@@ -111,7 +105,6 @@ impl CloudError {
     }
 
     /// Returns what went wrong and what to do. The last sentence has no full stop, so that more can be added.
-    #[must_use]
     pub fn explain(&self) -> String {
         format!("{self}. {}", self.advice())
     }

@@ -34,7 +34,6 @@ impl RecentRequests {
     }
 
     /// Removes and returns all requests.
-    #[must_use]
     pub fn take(&self) -> Vec<SentRequest> {
         mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner)).into()
     }

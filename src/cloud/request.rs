@@ -29,18 +29,15 @@ impl ApiRequest {
     }
 
     /// Reads something.
-    #[must_use]
     pub fn get(segments: &[&str], scope: &'static str) -> Self {
         Self::new(Method::GET, segments, scope, None)
     }
 
     /// Creates or changes something.
-    #[must_use]
     pub fn post(segments: &[&str], scope: &'static str, body: Value) -> Self {
         Self::new(Method::POST, segments, scope, Some(body))
     }
 
-    #[must_use]
     pub fn delete(segments: &[&str], scope: &'static str) -> Self {
         Self::new(Method::DELETE, segments, scope, None)
     }
@@ -59,7 +56,6 @@ impl ApiRequest {
     }
 
     /// Returns true for requests that read metrics.
-    #[must_use]
     pub fn is_for_metrics(&self) -> bool {
         self.segments.first().is_some_and(|first| first == "monitoring")
     }
@@ -68,27 +64,22 @@ impl ApiRequest {
 /// The requests of the methods of [`Cloud`](super::Cloud) with the same names.
 #[expect(missing_docs, reason = "`Cloud` describes them")]
 impl ApiRequest {
-    #[must_use]
     pub fn create_droplet(new: &NewDroplet) -> Self {
         Self::post(&["droplets"], "droplet:create", new.to_json()).not_idempotent()
     }
 
-    #[must_use]
     pub fn delete_droplet(droplet: impl Display) -> Self {
         Self::delete(&["droplets", &droplet.to_string()], "droplet:delete")
     }
 
-    #[must_use]
     pub fn shut_down(droplet: impl Display) -> Self {
         Self::droplet_action(droplet, "droplet:update", json!({ "type": "shutdown" }))
     }
 
-    #[must_use]
     pub fn power_off(droplet: impl Display) -> Self {
         Self::droplet_action(droplet, "droplet:update", json!({ "type": "power_off" }))
     }
 
-    #[must_use]
     pub fn power_on(droplet: impl Display) -> Self {
         Self::droplet_action(droplet, "droplet:update", json!({ "type": "power_on" }))
     }
@@ -97,7 +88,6 @@ impl ApiRequest {
         Self::droplet_action(droplet, "droplet:update", json!({ "type": method.action() }))
     }
 
-    #[must_use]
     pub fn take_snapshot(droplet: impl Display, name: &str) -> Self {
         Self::droplet_action(droplet, "image:create", json!({ "type": "snapshot", "name": name }))
     }
@@ -106,50 +96,41 @@ impl ApiRequest {
         Self::post(&["droplets", &droplet.to_string(), "actions"], scope, body).not_idempotent()
     }
 
-    #[must_use]
     pub fn create_load_balancer(new: &NewLoadBalancer) -> Self {
         Self::post(&["load_balancers"], "load_balancer:create", new.to_json()).not_idempotent()
     }
 
-    #[must_use]
     pub fn attach(id: &LoadBalancerId, droplets: &[impl Serialize]) -> Self {
         let body = json!({ "droplet_ids": droplets });
         Self::post(&["load_balancers", &id.0, "droplets"], "load_balancer:update", body)
     }
 
-    #[must_use]
     pub fn detach(id: &LoadBalancerId, droplets: &[impl Serialize]) -> Self {
         Self { method: Method::DELETE, ..Self::attach(id, droplets) }
     }
 
-    #[must_use]
     pub fn create_tag(tag: &str) -> Self {
         Self::post(&["tags"], "tag:create", json!({ "name": tag }))
     }
 
-    #[must_use]
     pub fn delete_tag(tag: &str) -> Self {
         Self::delete(&["tags", tag], "tag:delete")
     }
 
     /// The API expects the droplet's id as a string here.
-    #[must_use]
     pub fn tag_droplet(tag: &str, droplet: impl Display) -> Self {
         let resource = json!({ "resource_id": droplet.to_string(), "resource_type": "droplet" });
         Self::post(&["tags", tag, "resources"], "tag:create", json!({ "resources": [resource] }))
     }
 
-    #[must_use]
     pub fn untag_droplet(tag: &str, droplet: impl Display) -> Self {
         Self { method: Method::DELETE, scope: "tag:delete", ..Self::tag_droplet(tag, droplet) }
     }
 
-    #[must_use]
     pub fn add_tag(tag: &str, droplet: impl Display) -> [Self; 2] {
         [Self::create_tag(tag), Self::tag_droplet(tag, droplet)]
     }
 
-    #[must_use]
     pub fn assign_to_project(project: &str, droplet: impl Display) -> Self {
         let body = json!({ "resources": [format!("do:droplet:{droplet}")] });
         Self::post(&["projects", project, "resources"], "project:update", body)

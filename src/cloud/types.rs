@@ -56,7 +56,6 @@ pub struct NewDroplet {
 impl NewDroplet {
     /// Returns the body of the create request. Empty values are left out, since the API treats them differently from
     /// missing ones.
-    #[must_use]
     pub fn to_json(&self) -> Value {
         let mut body = Map::new();
         let mut put = |key: &str, value: Value| body.insert(key.to_owned(), value);
@@ -104,7 +103,6 @@ pub struct NewLoadBalancer {
 
 impl NewLoadBalancer {
     /// Returns the body of the create request.
-    #[must_use]
     pub fn to_json(&self) -> Value {
         let Self { name, region, tag, port, health_path, .. } = self;
         let mut body = json!({
@@ -231,7 +229,6 @@ impl Usage {
     }
 
     /// Returns true if less than a tenth of the hour's requests is left.
-    #[must_use]
     pub fn is_scarce(&self) -> bool {
         u64::from(self.hour_left) * 10 < self.hour_limit.into()
     }

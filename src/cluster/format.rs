@@ -6,13 +6,11 @@ use std::time::Duration;
 use crate::sort::Sort;
 
 /// Formats a count with its noun: `1 droplet`, `3 droplets`.
-#[must_use]
 pub fn plural(count: usize, noun: &str) -> String {
     if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
 }
 
 /// Lists up to three names in their order, or the first two and the last one: `web146, web147 … web299`.
-#[must_use]
 pub fn short_list<T, N: fmt::Display>(items: &[T], name: impl Fn(&T) -> N) -> String {
     let mut names: Vec<String> = items.iter().map(|item| name(item).to_string()).collect();
     names.stable_sort_by_key(|name| {
@@ -27,7 +25,6 @@ pub fn short_list<T, N: fmt::Display>(items: &[T], name: impl Fn(&T) -> N) -> St
 }
 
 /// Formats a duration in its two largest units: `250ms`, `12s`, `3m 20s`, `5d`.
-#[must_use]
 pub fn format_duration(duration: Duration) -> String {
     const UNITS: [(u64, &str); 4] = [(86_400, "d"), (3600, "h"), (60, "m"), (1, "s")];
     let seconds = duration.as_secs();
@@ -43,19 +40,16 @@ pub fn format_duration(duration: Duration) -> String {
 }
 
 /// The seconds left of a wait, rounded up: a wait that is not over has at least one.
-#[must_use]
 pub fn seconds_left(left: Duration) -> u64 {
     left.as_secs().saturating_add(u64::from(left.subsec_nanos() > 0)).max(1)
 }
 
 /// Formats what is left of a wait, rounded up to a second.
-#[must_use]
 pub fn format_time_left(left: Duration) -> String {
     format_duration(Duration::from_secs(seconds_left(left)))
 }
 
 /// Formats dollars: `$6`, `$6.50`, `$1344`.
-#[must_use]
 pub fn dollars(amount: f64) -> String {
     let has_cents = amount < 1000.0 && (amount - amount.round()).abs() >= 0.005;
     if has_cents { format!("${amount:.2}") } else { format!("${amount:.0}") }

@@ -35,7 +35,6 @@ pub struct Member {
 
 impl Member {
     /// A member whose health and metrics are unknown.
-    #[must_use]
     pub fn new(droplet: Droplet, role: Role, attached: bool) -> Self {
         Self {
             droplet,
@@ -52,56 +51,47 @@ impl Member {
     }
 
     /// Returns true while an operation adds it. Operation tags mean nothing on droplets that are not ours.
-    #[must_use]
     pub fn is_pending(&self) -> bool {
         self.stage().is_pending()
     }
 
     /// Returns true while DigitalOcean creates a clone. Until then nothing can be done with it: it cannot even be deleted.
-    #[must_use]
     pub fn is_being_created(&self, now: Timestamp) -> bool {
         let is_new = self.droplet.status == DropletStatus::New;
         is_new && self.stage().is_pending() && elapsed(self.droplet.created_at, now) < LONGEST_CREATION
     }
 
     /// Returns true while an operation removes it.
-    #[must_use]
     pub fn is_draining(&self) -> bool {
         self.stage().is_going()
     }
 
     /// Returns true while an operation adds or removes it. An interrupted operation leaves it like this.
-    #[must_use]
     pub fn is_unfinished(&self) -> bool {
         !self.stage().is_settled()
     }
 
     /// Returns true if it is meant to get requests: active, attached, and not being added or removed.
-    #[must_use]
     pub fn is_in_rotation(&self) -> bool {
         self.stage() == Stage::InService
     }
 
     /// Returns true if it handles requests: in rotation and not failing the health check.
-    #[must_use]
     pub fn serves(&self) -> bool {
         self.is_in_rotation() && self.health != Health::Unhealthy
     }
 
     /// Returns true if it is powered on.
-    #[must_use]
     pub fn is_active(&self) -> bool {
         self.droplet.status == DropletStatus::Active
     }
 
     /// Returns true if it is powered off.
-    #[must_use]
     pub fn is_off(&self) -> bool {
         self.droplet.is_off()
     }
 
     /// Its health as far as that can be current: the last result for a droplet that is off is outdated.
-    #[must_use]
     pub fn health_now(&self) -> Health {
         if self.is_off() && self.health == Health::Healthy { Health::Unknown } else { self.health }
     }

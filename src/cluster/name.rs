@@ -38,7 +38,6 @@ pub fn check_prefix(prefix: &str) -> Result<(), PrefixError> {
 }
 
 /// Returns the number in a clone's name, or `None` if the name is not the prefix followed by digits.
-#[must_use]
 pub fn clone_number(prefix: &str, name: &str) -> Option<u32> {
     let digits = name.strip_prefix(prefix)?;
     if digits.is_empty() || !digits.bytes().all(|b| b.is_ascii_digit()) {

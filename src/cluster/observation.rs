@@ -92,7 +92,6 @@ impl Observation {
 
     /// Returns the interval between refreshes. The list of a large cluster takes several requests, so that it is refreshed
     /// less often than `usual`: as if each request took seven seconds, but at least every 45 seconds.
-    #[must_use]
     pub fn refresh_interval(&self, usual: Duration) -> Duration {
         // One request each for the number of clones and for the load balancer.
         let requests = self.members.len().div_ceil(Self::DROPLETS_PER_REQUEST) as u64 + 2;
@@ -100,7 +99,6 @@ impl Observation {
     }
 
     /// An observation without any droplet.
-    #[must_use]
     pub fn empty(at: Timestamp) -> Self {
         Self {
             at,
@@ -139,24 +137,20 @@ impl Observation {
     }
 
     /// The number of droplets, whatever they do. The maximum limits this number.
-    #[must_use]
     pub fn count(&self) -> usize {
         self.members.len()
     }
 
     /// The number of members that are powered off.
-    #[must_use]
     pub fn count_off(&self) -> usize {
         self.members.iter().filter(|m| m.is_off()).count()
     }
 
     /// The number of members that dropscale did not create.
-    #[must_use]
     pub fn count_guests(&self) -> usize {
         self.members.iter().filter(|m| m.role == Role::Guest).count()
     }
 
-    #[must_use]
     pub fn base_member(&self) -> Option<&Member> {
         self.base.and_then(|id| self.member(id))
     }
@@ -195,12 +189,10 @@ impl Observation {
         self.problems.iter().find(|problem| is_same(problem)).cloned()
     }
 
-    #[must_use]
     pub fn member(&self, id: DropletId) -> Option<&Member> {
         self.members.iter().find(|m| m.droplet.id == id)
     }
 
-    #[must_use]
     pub fn droplet(&self, id: DropletId) -> Option<&Droplet> {
         self.member(id).map(|m| &m.droplet)
     }
@@ -236,7 +228,6 @@ impl Observation {
 
     /// Returns how many droplets fail the health check if it is more than half. Then the check itself may be wrong, and
     /// nothing is removed because of it.
-    #[must_use]
     pub fn mass_failure(&self) -> Option<MassFailure> {
         MassFailure::find(self.members.iter(), self.load_balancer.as_ref())
     }
@@ -249,14 +240,12 @@ impl Observation {
     }
 
     /// Like [`Self::mass_failure`], now or as soon as this droplet is gone.
-    #[must_use]
     pub fn mass_failure_without(&self, id: DropletId) -> Option<MassFailure> {
         let others = self.members.iter().filter(|m| m.droplet.id != id);
         self.mass_failure().or_else(|| MassFailure::find(others, self.load_balancer.as_ref()))
     }
 
     /// Returns true if enough droplets serve without this one. The last healthy droplet always has to stay.
-    #[must_use]
     pub fn can_spare(&self, id: DropletId, min: usize) -> bool {
         self.can_spare_all(&BTreeSet::from([id]), min)
     }
@@ -268,7 +257,6 @@ impl Observation {
     }
 
     /// Returns true if enough droplets serve without these ones.
-    #[must_use]
     pub fn can_spare_all(&self, ids: &BTreeSet<DropletId>, min: usize) -> bool {
         let is_healthy = |m: &Member| m.health == Health::Healthy;
         // A new droplet whose health is not known yet may not respond. Without any results, all are taken for healthy.
@@ -278,7 +266,6 @@ impl Observation {
     }
 
     /// Returns true if clones leave the load balancer by losing the cluster's tag.
-    #[must_use]
     pub fn leaves_by_tag(&self, spec: &ClusterSpec) -> bool {
         self.load_balancer.as_ref().is_some_and(|balancer| balancer.selects(&spec.tag))
     }
@@ -304,7 +291,6 @@ impl Observation {
     /// The clone that scaling down removes first. One that does not serve comes before all others: one that is off, then the one
     /// that has failed its health check for longest, then a detached one. Among serving clones it is the newest of an old version,
     /// or the newest of all.
-    #[must_use]
     pub fn next_to_remove(&self, spec: &ClusterSpec, is_requested: bool) -> Option<&Member> {
         self.removable(spec, is_requested).max_by_key(|m| {
             let failing_since = m.failing_since.map(Reverse);
@@ -314,7 +300,6 @@ impl Observation {
     }
 
     /// The machine that scales the cluster: of several, the one that was seen last.
-    #[must_use]
     pub fn scaled_by(&self) -> Option<&Presence> {
         // Only a machine's newest tag counts, because it can stop without deleting the previous one.
         let mut hosts = BTreeSet::new();
@@ -327,46 +312,39 @@ impl Observation {
     }
 
     /// The current lock: the newest that has not expired, since a lock that is being renewed exists twice.
-    #[must_use]
     pub fn lock(&self) -> Option<&Lock> {
         self.live_locks().last()
     }
 
     /// The time of the last scaling. Markers dated in the future are ignored.
-    #[must_use]
     pub fn last_scaled_at(&self) -> Option<Timestamp> {
         self.markers.iter().filter(|marker| !marker.is_in_future(self.at)).map(|marker| marker.at).max()
     }
 
     /// The rest of the cooldown.
-    #[must_use]
     pub fn cooldown(&self, interval: Duration) -> Option<Duration> {
         self.markers.iter().filter_map(|m| m.remaining(self.at, interval)).max()
     }
 
     /// The backoff that delays automatic operations, and the rest of it. One that ends later than any backoff can was
     /// written with a wrong clock and does not count.
-    #[must_use]
     pub fn backoff(&self, timing: &Timing) -> Option<(&Backoff, Duration)> {
         let backoff = self.backoffs.iter().rfind(|backoff| !backoff.ends_too_late(self.at, timing.backoff_max))?;
         Some((backoff, backoff.remaining(self.at)?))
     }
 
     /// The rest of the pause of autoscaling.
-    #[must_use]
     pub fn pause(&self) -> Option<Duration> {
         self.pauses.last().map(|pause| elapsed(self.at, pause.until)).filter(|left| !left.is_zero())
     }
 
     /// The limits that a person has set for a while, if they apply now.
-    #[must_use]
     pub fn temporary_limits(&self) -> Option<&TemporaryLimits> {
         self.limits.last().filter(|limits| limits.until > self.at)
     }
 
     /// The mean of a metric over the serving members that have a value, the time of the oldest of these values, and
     /// their number. For a metric of the load balancer, its value. `None` if there is no value.
-    #[must_use]
     pub fn cluster_reading(&self, metric: Metric) -> Option<(Reading, usize)> {
         if let Some(reading) = self.cluster_readings.get(&metric) {
             return Some((*reading, self.serving().count()));
@@ -403,7 +381,6 @@ impl Observation {
     }
 
     /// The price of a new clone, if it is known.
-    #[must_use]
     pub fn clone_price(&self, spec: &ClusterSpec) -> Option<Price> {
         match self.clone_size(spec) {
             Some(slug) => self.size(slug)?.price,
@@ -412,7 +389,6 @@ impl Observation {
     }
 
     /// The highest price of a new clone, since only a fallback size may be available. `None` if a price is unknown.
-    #[must_use]
     pub fn highest_clone_price(&self, spec: &ClusterSpec) -> Option<Price> {
         self.highest_price(self.clone_price(spec), &spec.clone.fallback_sizes)
     }
@@ -423,7 +399,6 @@ impl Observation {
         prices?.into_iter().max_by(|a, b| a.monthly.total_cmp(&b.monthly))
     }
 
-    #[must_use]
     pub fn cost(&self) -> Cost {
         Cost::sum(self.members.iter().map(|m| m.droplet.size.price))
     }

@@ -86,7 +86,6 @@ pub enum Problem {
 }
 
 impl Problem {
-    #[must_use]
     pub fn what(&self) -> String {
         match self {
             Self::UnusedTag { tag } => format!("no droplet has the tag {tag:?}"),
@@ -119,7 +118,6 @@ impl Problem {
     }
 
     /// Describes what follows from it. Empty if the problem says it.
-    #[must_use]
     pub fn consequence(&self) -> &'static str {
         match self {
             Self::UnusedTag { .. } | Self::NoBaseDroplet { .. } => "The cluster cannot be scaled.",
@@ -138,7 +136,6 @@ impl Problem {
     }
 
     /// Describes what to do. Empty if dropscale tries again.
-    #[must_use]
     pub fn solution(&self) -> String {
         match self {
             Self::UnusedTag { .. } => "correct `tag` in the configuration, or tag the droplets".to_owned(),
@@ -185,7 +182,6 @@ impl Problem {
     }
 
     /// Returns true if the configuration names something that does not exist.
-    #[must_use]
     pub fn is_misconfiguration(&self) -> bool {
         matches!(
             self,

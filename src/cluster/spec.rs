@@ -77,13 +77,11 @@ impl ClusterSpec {
     }
 
     /// The tag of the clones that dropscale created for this cluster.
-    #[must_use]
     pub fn ownership_tag(&self) -> String {
         ownership_tag(&self.tag, &self.clone_prefix)
     }
 
     /// Returns true if this droplet has the name or id of the base droplet.
-    #[must_use]
     pub fn is_base(&self, droplet: &Droplet) -> bool {
         droplet.name == self.base_droplet || droplet.id.to_string() == self.base_droplet
     }
@@ -202,7 +200,6 @@ impl Default for Timing {
 
 impl Timing {
     /// The longest time until a droplet is known to pass the health check. The newest result can be almost two steps old.
-    #[must_use]
     pub fn health_known(&self) -> Duration {
         self.health + self.metrics_step * 2
     }
@@ -213,7 +210,6 @@ impl Timing {
     }
 
     /// The longest time that an operation takes, including its undo, while the API responds.
-    #[must_use]
     pub fn longest_operation(&self) -> Duration {
         let up = self.lock_settle * 10 + self.create + self.boot + self.attach + self.health_known();
         let down = self.attach + self.drain + self.shutdown + self.delete;

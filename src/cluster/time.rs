@@ -5,7 +5,6 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 /// Returns the time from `from` to `to`, or zero if `from` is later.
-#[must_use]
 pub fn elapsed(from: Timestamp, to: Timestamp) -> Duration {
     to.duration_since(from).try_into().unwrap_or(Duration::ZERO)
 }
@@ -21,7 +20,6 @@ pub struct Reading {
 
 impl Reading {
     /// Returns the age of the newest sample.
-    #[must_use]
     pub fn age(&self, now: Timestamp) -> Duration {
         elapsed(self.at, now)
     }

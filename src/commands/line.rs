@@ -20,7 +20,6 @@ fn accept_yes(command: clap::Command) -> clap::Command {
 
 /// Returns the program's command line. [`Cli`] rejects the commands and flags that are added here, since it would lose them.
 #[doc(hidden)]
-#[must_use]
 pub fn command() -> clap::Command {
     TIMES
         .into_iter()

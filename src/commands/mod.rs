@@ -76,14 +76,12 @@ use crate::service;
 pub use crate::service::AutoArgs;
 
 /// Runs the command of a command line. Returns its exit code.
-#[must_use]
 pub fn run(cli: &Cli) -> Exit {
     run_with(cli, &LaterArgs::default())
 }
 
 /// Runs the command line of this process, which has commands and flags that [`Cli`] has no field for.
 #[doc(hidden)]
-#[must_use]
 pub fn run_process() -> Exit {
     let matches = line::command().get_matches();
     let (cli, later) = line::parse(&matches).unwrap_or_else(|error| error.format(&mut line::command()).exit());

@@ -281,7 +281,6 @@ pub fn reporter(console: Console) -> Reporter {
 }
 
 /// The exit code for the result of an operation.
-#[must_use]
 pub fn exit_code(state: &OperationState) -> Exit {
     match state.outcome {
         Some(Outcome::Done(_)) => Exit::Done,
@@ -291,13 +290,11 @@ pub fn exit_code(state: &OperationState) -> Exit {
 }
 
 /// The text of the result of an operation.
-#[must_use]
 pub fn outcome(state: &OperationState) -> &str {
     state.outcome.as_ref().map_or("it did not end", Outcome::text)
 }
 
 /// The result of an operation in one line.
-#[must_use]
 pub fn result(state: &OperationState, style: Style) -> String {
     let (word, ink) = match &state.outcome {
         Some(Outcome::Done(_)) => ("done", Ink::Good),

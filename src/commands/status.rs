@@ -84,7 +84,6 @@ async fn show(
 }
 
 /// Returns what to show of an evaluation.
-#[must_use]
 pub fn status<'a>(evaluation: &'a Evaluation, session: &'a Session) -> StatusValues<'a> {
     StatusValues {
         evaluation,
@@ -96,7 +95,6 @@ pub fn status<'a>(evaluation: &'a Evaluation, session: &'a Session) -> StatusVal
 }
 
 /// The exit code if nothing else was done: 2 if the configuration names something that does not exist.
-#[must_use]
 pub fn exit_code(observation: &Observation) -> Exit {
     if observation.problems.iter().any(Problem::is_misconfiguration) { Exit::Usage } else { Exit::Done }
 }

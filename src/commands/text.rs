@@ -150,7 +150,6 @@ pub fn cost(cost: Cost) -> String {
     format!("{at_least}${:.2}/mo", cost.monthly)
 }
 
-#[must_use]
 pub fn status(
     StatusValues { evaluation, spec, policy, usage, command_flags }: StatusValues<'_>,
     style: Style,
@@ -213,7 +212,6 @@ pub fn next_limits(policy: &Policy, observation: &Observation) -> Option<String>
 }
 
 /// The word and the colour for a level.
-#[must_use]
 pub fn level(level: Level) -> (&'static str, Ink) {
     match level {
         Level::Done => ("ok", Ink::Good),
@@ -337,7 +335,6 @@ fn health(member: &Member) -> Cell {
     }
 }
 
-#[must_use]
 pub fn info(config: &Config, token_origin: &str, observation: &Observation, style: Style) -> String {
     let missing = || "not found".to_owned();
     let base = observation.base_member().map(|member| &member.droplet);
@@ -367,7 +364,6 @@ pub fn info(config: &Config, token_origin: &str, observation: &Observation, styl
 }
 
 /// Returns the configuration with the origin of each value.
-#[must_use]
 pub fn configuration(config: &Config, token_origin: &str, style: Style) -> String {
     let file = config.file.as_ref().map_or_else(|| "none".to_owned(), |file| file.display().to_string());
     let mut text = String::new();
@@ -385,7 +381,6 @@ pub fn configuration(config: &Config, token_origin: &str, style: Style) -> Strin
 }
 
 /// Describes the effect of an operation.
-#[must_use]
 pub fn plan(plan: &Plan, style: Style) -> String {
     let mut text: String = plan.text.lines().map(|line| safe(line, style) + "\n").collect();
     for warning in &plan.warnings {
@@ -395,7 +390,6 @@ pub fn plan(plan: &Plan, style: Style) -> String {
 }
 
 /// Returns the requests of a dry run, one per line.
-#[must_use]
 pub fn requests(requests: &[ApiRequest], style: Style) -> String {
     let mut text = "Dry run. These API requests would change something:\n".to_owned();
     for request in requests {

@@ -57,7 +57,6 @@ impl<C: Cloud> Controller<C> {
     }
 
     /// Returns the history of the metrics and the period that it covers.
-    #[must_use]
     pub fn history(&self) -> (&Samples, Duration) {
         self.0.history()
     }

@@ -17,19 +17,16 @@ use crate::worker::Evaluation;
 
 impl Evaluation {
     /// Returns the operation that autoscaling runs now. Unfinished operations come first, but not during a pause or backoff.
-    #[must_use]
     pub fn due_operation(&self, spec: &ClusterSpec) -> Option<Operation> {
         due_order(&self.decision, self.situation(spec))?.operation()
     }
 
     /// Returns the next step of the running release for autoscaling. Old droplets stay while more are about to be added.
-    #[must_use]
     pub fn release_step(&self, spec: &ClusterSpec) -> Option<Change> {
         Some(release_order(&self.decision, self.situation(spec))?.operation()?.change)
     }
 
     /// Plans the next step of the running release for the one who requested it, without autoscaling.
-    #[must_use]
     pub fn plan_requested_release(&self, spec: &ClusterSpec) -> Option<Plan> {
         let situation = self.situation(spec);
         let Next::Do(step) = next(&Goal::Release(None), situation, &Attempts::default()) else { return None };

@@ -12,7 +12,6 @@ use crate::observe::{ClusterObserver, MetricSelection, PastTraffic, Samples, rea
 pub struct Observer<C>(pub(super) ClusterObserver, PhantomData<Arc<C>>);
 
 impl<C: Cloud> Observer<C> {
-    #[must_use]
     pub fn new(cloud: Arc<C>, spec: Arc<ClusterSpec>, selection: MetricSelection) -> Self {
         Self(ClusterObserver::new(cloud, spec, selection), PhantomData)
     }
@@ -36,7 +35,6 @@ impl<C: Cloud> Observer<C> {
     }
 
     /// The history that has been fetched.
-    #[must_use]
     pub fn samples(&self) -> &Samples {
         self.0.samples()
     }
@@ -47,7 +45,6 @@ impl<C: Cloud> Observer<C> {
     }
 
     /// How much history is kept.
-    #[must_use]
     pub fn range(&self) -> Duration {
         self.0.range()
     }

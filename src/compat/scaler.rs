@@ -19,7 +19,6 @@ impl<C> fmt::Debug for Scaler<C> {
 }
 
 impl<C: Cloud> Scaler<C> {
-    #[must_use]
     pub fn new(cloud: Arc<C>, spec: Arc<ClusterSpec>, policy: Arc<Policy>, nonces: Nonces) -> Self {
         Self(ClusterScaler::new(cloud, spec, policy, nonces), PhantomData)
     }

@@ -24,7 +24,6 @@ pub struct Environment {
 
 impl Environment {
     /// Returns the environment of this process.
-    #[must_use]
     pub fn current() -> Self {
         let text = |text: OsString| text.to_string_lossy().into_owned();
         let folders = BaseDirs::new();
@@ -71,7 +70,6 @@ impl Environment {
     }
 
     /// Returns the value of a variable without blanks and quotes around it. Empty variables count as missing.
-    #[must_use]
     pub fn variable(&self, name: &str) -> Option<&str> {
         self.variables.get(name).map(|value| unquote(value.trim()).trim()).filter(|value| !value.is_empty())
     }
@@ -81,13 +79,11 @@ impl Environment {
         self.variables.contains_key(name) && self.variable(name).is_none()
     }
 
-    #[must_use]
     pub fn home(&self) -> Option<&Path> {
         self.home.as_deref()
     }
 
     /// Returns the path that a file in `folder` refers to. `~` stands for the home folder.
-    #[must_use]
     pub fn resolve(&self, path: &str, folder: &Path) -> PathBuf {
         match (path.strip_prefix("~/"), &self.home) {
             (Some(rest), Some(home)) => home.join(rest),
@@ -105,14 +101,12 @@ impl Environment {
     }
 
     /// Returns the folder for state files, such as the journal.
-    #[must_use]
     pub fn state_folder(&self) -> Option<PathBuf> {
         let folder = self.xdg("XDG_STATE_HOME").or_else(|| self.native_state.clone())?;
         Some(folder.join("dropscale"))
     }
 
     /// Returns the path of the configuration file without `--config`. The file may not exist.
-    #[must_use]
     pub fn default_config_path(&self) -> Option<PathBuf> {
         self.config_folders().first().map(|folder| folder.join("dropscale").join("config.toml"))
     }

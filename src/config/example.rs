@@ -15,7 +15,6 @@ const HEAD: &str = "\
 
 /// Returns a configuration to start from: examples for the required settings and a target, all others commented out. Thresholds are
 /// left out, because a cluster is scaled by targets or by thresholds.
-#[must_use]
 pub fn example_file() -> String {
     let mut text = HEAD.to_owned();
     let mut section = String::new();
@@ -47,7 +46,6 @@ fn write_field(text: &mut String, field: &FieldInfo) {
 }
 
 /// Formats key bindings: a single key needs no brackets.
-#[must_use]
 pub fn key_or_list(keys: &Value) -> String {
     match keys.as_array().map(Vec::as_slice) {
         Some([key]) => key.to_string(),

@@ -25,7 +25,6 @@ pub struct Section {
 
 impl Section {
     /// Returns the full name, such as `clusters.NAME.scale_up`.
-    #[must_use]
     pub fn path(&self) -> String {
         match (self.in_cluster, self.name) {
             (false, name) => name.to_owned(),

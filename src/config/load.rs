@@ -67,13 +67,11 @@ pub struct Config {
 
 impl Config {
     /// Returns the index of the selected cluster, or of the first one.
-    #[must_use]
     pub fn selected(&self) -> usize {
         self.chosen.unwrap_or_default()
     }
 
     /// Returns the selected cluster, or the first one.
-    #[must_use]
     pub fn cluster(&self) -> &ClusterConfig {
         &self.clusters[self.selected()]
     }
@@ -137,7 +135,6 @@ fn read_file(path: &Path) -> Result<String, ConfigError> {
 }
 
 /// Describes all settings, in the order of the documentation.
-#[must_use]
 pub fn fields() -> Vec<FieldInfo> {
     let file = SourceFile::new("", "");
     let [mut global, mut cluster, mut keys] = [(); 3].map(|()| Input::new(&file, None, None, None));

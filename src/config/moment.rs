@@ -40,7 +40,6 @@ impl Moment {
     }
 
     /// Returns the time, unless it is out of range.
-    #[must_use]
     pub fn resolve(self, now: Timestamp, time_zone: &TimeZone) -> Option<Timestamp> {
         match self {
             Self::After(duration) => now.checked_add(duration).ok(),

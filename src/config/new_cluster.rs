@@ -46,7 +46,6 @@ pub struct NewCluster {
 }
 
 impl NewCluster {
-    #[must_use]
     pub fn table(&self) -> String {
         let text = |key: &str, value: &str| format!("{key} = {}", Value::from(value));
         let mut lines = vec![
@@ -97,7 +96,6 @@ impl NewCluster {
 
     /// Returns the text of a configuration file with this cluster at its end. Nothing else changes, except that
     /// `default_cluster` may be added at the beginning.
-    #[must_use]
     pub fn add_to(&self, text: &str, default_cluster: Option<&str>) -> String {
         if text.trim().is_empty() {
             return format!("{HEAD}\n{}", self.table());

@@ -50,13 +50,11 @@ impl NotifyEvent {
     ];
 
     /// Returns true if it lasts, so that its end is an event, too.
-    #[must_use]
     pub fn is_lasting(self) -> bool {
         !matches!(self, Self::ReleaseAccepted | Self::ReleaseRejected)
     }
 
     /// Its name in the configuration and in notifications.
-    #[must_use]
     pub fn key(self) -> &'static str {
         match self {
             Self::AtMaximum => "at_maximum",
@@ -79,7 +77,6 @@ pub struct SecretUrl(Url);
 
 impl SecretUrl {
     /// Returns the complete URL, only to send a request to it.
-    #[must_use]
     pub fn expose(&self) -> &Url {
         &self.0
     }

@@ -19,7 +19,6 @@ pub fn refuse_if_writable(path: &Path, file: &File) -> Result<(), String> {
 }
 
 /// Returns a warning if other users can read a file with a secret.
-#[must_use]
 pub fn warn_if_readable(path: &Path) -> Option<String> {
     let metadata = path.metadata().ok()?;
     let is_own = metadata.uid() == geteuid().as_raw();

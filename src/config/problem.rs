@@ -86,7 +86,6 @@ impl ConfigErrors {
         Self(problems)
     }
 
-    #[must_use]
     pub fn errors(&self) -> &[ConfigError] {
         &self.0
     }

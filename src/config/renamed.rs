@@ -72,7 +72,6 @@ const RENAMED: &[(NameScope, &str, &str)] = &[
 ];
 
 /// Returns the current name of a value, such as a theme.
-#[must_use]
 pub fn current_value<'a>(setting: &str, value: &'a str) -> &'a str {
     let renamed =
         RENAMED.iter().find(|(place, old, _)| matches!(place, Value(name) if *name == setting) && *old == value);

@@ -78,14 +78,12 @@ impl<'a> Facts<'a> {
     }
 
     /// Returns the base droplet, even if it lacks the cluster's tag.
-    #[must_use]
     pub fn base(&self) -> Option<&Droplet> {
         let member = self.observation.base_member().map(|member| &member.droplet);
         member.or_else(|| self.account.iter().find(|droplet| self.spec.is_base(droplet)))
     }
 
     /// Returns the load balancer that the cluster's droplets are behind, if it is not the configured one.
-    #[must_use]
     pub fn other_load_balancer(&self) -> Option<&LoadBalancer> {
         let configured = self.observation.load_balancer.as_ref().map(|balancer| &balancer.id);
         let mut others = self.load_balancers.iter().filter(|balancer| Some(&balancer.id) != configured);
@@ -94,7 +92,6 @@ impl<'a> Facts<'a> {
     }
 
     /// Returns the sizes that clones can have.
-    #[must_use]
     pub fn clone_sizes(&self) -> Vec<&Size> {
         let base = self.observation.base_member().map(|member| &member.droplet.size);
         let configured = self.observation.clone_sizes.iter();
@@ -102,7 +99,6 @@ impl<'a> Facts<'a> {
     }
 
     /// Returns the largest maximum, whatever the time of day.
-    #[must_use]
     pub fn max(&self) -> usize {
         let temporary = self.observation.temporary_limits().map(|limits| limits.max);
         self.policy.all_limits().map(|limits| limits.max).chain(temporary).max().unwrap_or_default()

@@ -84,7 +84,6 @@ pub enum Fix {
 
 impl Diagnosis {
     /// A valid setting that is probably a mistake. The warning says what to do.
-    #[must_use]
     pub fn of_configuration(warning: &str) -> Self {
         Self::new(Level::Warning, Topic::Configuration, warning.to_owned(), "", String::new())
     }
@@ -125,7 +124,6 @@ impl Diagnosis {
 }
 
 /// Makes all checks. Returns the most important problems first, and nothing for a healthy cluster.
-#[must_use]
 pub fn diagnose(facts: &Facts<'_>) -> Vec<Diagnosis> {
     let mut found = token::check(facts);
     found.extend(clock::check(facts));

@@ -48,7 +48,6 @@ pub enum Step {
 
 impl Step {
     /// Describes it in a few words.
-    #[must_use]
     pub fn describe(self) -> &'static str {
         match self {
             Self::TagReadable => "new tag readable",
@@ -136,7 +135,6 @@ async fn time_until(is_true: impl AsyncFn() -> bool) -> Duration {
 }
 
 /// Measures the phases of the operations on a clone, which was created by this action.
-#[must_use]
 pub fn measure_phases<'a>(
     phases: impl IntoIterator<Item = &'a PhaseState>,
     creation: Option<&DropletAction>,
@@ -166,7 +164,6 @@ pub struct Timeout {
 }
 
 /// Compares the configured timeouts with what was measured.
-#[must_use]
 pub fn compare(durations: &Durations, timing: &Timing) -> Vec<Timeout> {
     let (took, default) = (|step| durations.get(&step).copied(), Timing::default());
     let restore = took(Step::Restore).unwrap_or_default();

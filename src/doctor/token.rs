@@ -31,7 +31,6 @@ pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
 }
 
 impl MissingScopes {
-    #[must_use]
     pub fn explain(&self) -> Diagnosis {
         let Self(missing) = self;
         let noun = if missing.len() == 1 { "scope" } else { "scopes" };

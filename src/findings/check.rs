@@ -22,7 +22,6 @@ const FEW_ERRORS: f64 = 10.0;
 const RECENT_RELEASE: Duration = Duration::from_secs(3600);
 
 /// Returns everything that is wrong, the most important first.
-#[must_use]
 pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Finding> {
     let problems = observation.problems.iter().cloned().map(FindingKind::Problem);
     let mut findings: Vec<Finding> = problems
@@ -99,7 +98,6 @@ fn check_presences(observation: &Observation) -> Option<FindingKind> {
 }
 
 /// Returns the machine that scales the cluster with other limits than this configuration.
-#[must_use]
 pub fn other_limits(observation: &Observation, configured: &Policy) -> Option<Finding> {
     let (scaler, own) = (observation.scaled_by()?, (configured.min, configured.max));
     let limits = (scaler.min, scaler.max);

@@ -48,19 +48,16 @@ pub struct FindingKey {
 
 impl Finding {
     /// A finding about the whole cluster.
-    #[must_use]
     pub fn for_cluster(kind: FindingKind) -> Self {
         Self { kind, droplet: None, name: String::new(), price: None, command: None, is_removable: false }
     }
 
-    #[must_use]
     pub fn for_droplet(kind: FindingKind, droplet: &Droplet, is_removable: bool) -> Self {
         let price = droplet.size.price.map(|price| price.monthly);
         Self { droplet: Some(droplet.id), name: droplet.name.clone(), price, is_removable, ..Self::for_cluster(kind) }
     }
 
     /// Returns what identifies this finding in the next refresh.
-    #[must_use]
     pub fn key(&self) -> FindingKey {
         FindingKey {
             droplet: self.droplet,
@@ -74,7 +71,6 @@ impl Finding {
         }
     }
 
-    #[must_use]
     pub fn level(&self) -> Level {
         match &self.kind {
             FindingKind::Release(found) => found.level(),
@@ -101,7 +97,6 @@ impl Finding {
     }
 
     /// Returns true if the droplet is billed although it gets no traffic.
-    #[must_use]
     pub fn is_wasted(&self) -> bool {
         matches!(
             self.kind,
@@ -117,13 +112,11 @@ impl Finding {
     }
 
     /// The droplet's price per month, if it is billed without getting traffic and the price is known.
-    #[must_use]
     pub fn monthly(&self) -> Option<f64> {
         self.price.filter(|_| self.is_wasted())
     }
 
     /// Describes the problem and the solution.
-    #[must_use]
     pub fn text(&self) -> String {
         FindingGroup(vec![self]).text()
     }

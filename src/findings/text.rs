@@ -16,7 +16,6 @@ pub const GONE: &str = "Gone with the droplet";
 pub struct FindingGroup<'a>(pub(super) Vec<&'a Finding>);
 
 /// Groups droplets with the same finding and solution, in the order of the first one.
-#[must_use]
 pub fn group_findings<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Vec<FindingGroup<'a>> {
     let mut groups: Vec<FindingGroup> = Vec::new();
     for finding in findings {
@@ -38,18 +37,15 @@ pub fn group_findings<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Ve
 }
 
 impl FindingGroup<'_> {
-    #[must_use]
     pub fn level(&self) -> Level {
         self.0[0].level()
     }
 
-    #[must_use]
     pub fn findings(&self) -> &[&Finding] {
         &self.0
     }
 
     /// Describes the problem and the solution in one line.
-    #[must_use]
     pub fn text(&self) -> String {
         match self.short_solution().as_str() {
             "" => self.what(),
@@ -58,7 +54,6 @@ impl FindingGroup<'_> {
     }
 
     /// Describes the problem.
-    #[must_use]
     pub fn what(&self) -> String {
         let first = self.0[0];
         match &first.kind {
@@ -176,7 +171,6 @@ impl FindingGroup<'_> {
     }
 
     /// Describes what follows from the problem. Empty if the problem says it.
-    #[must_use]
     pub fn consequence(&self) -> &'static str {
         match &self.0[0].kind {
             FindingKind::Problem(problem) => problem.consequence(),
@@ -230,7 +224,6 @@ impl FindingGroup<'_> {
     }
 
     /// Describes what to do, with all commands. Empty if there is nothing to do.
-    #[must_use]
     pub fn solution(&self) -> String {
         let (finding, solution) = (self.0[0], self.short_solution());
         match (&finding.kind, &finding.command) {

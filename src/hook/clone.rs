@@ -43,7 +43,6 @@ impl HookCommand {
     }
 
     /// Names it without its arguments, which may contain a secret.
-    #[must_use]
     pub fn name(&self) -> String {
         match self {
             Self::Local(words) => super::program_name(words),

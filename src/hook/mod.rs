@@ -64,7 +64,6 @@ pub enum HookError {
 
 impl HookError {
     /// Returns true if it says nothing about the program or the droplet.
-    #[must_use]
     pub fn is_of_connection(&self) -> bool {
         match self {
             Self::NoLogin(_) | Self::LoginPaused(_) | Self::ConnectionLost => true,

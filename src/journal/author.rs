@@ -19,7 +19,6 @@ pub struct Author {
 
 impl Author {
     /// The author of records from this process.
-    #[must_use]
     pub fn for_this_process(user: Option<&str>, run: String) -> Self {
         // The name is unknown in a systemd timer, for example.
         let user = user.map_or_else(|| format!("uid{}", rustix::process::getuid().as_raw()), str::to_owned);

@@ -42,7 +42,6 @@ pub struct Journal {
 
 impl Journal {
     /// The journal of this cluster. Without a writer, nothing is recorded.
-    #[must_use]
     pub fn new(cluster: &str, clock: ServerClock, writer: Option<Arc<JournalWriter>>) -> Self {
         Self { cluster: cluster.to_owned(), account: None, clock, writer }
     }
@@ -53,7 +52,6 @@ impl Journal {
     }
 
     /// Returns the clones that version `2f7c62e` created, as far as the journal names them and they were not adopted since.
-    #[must_use]
     pub fn clones_of_first_release(&self) -> BTreeSet<DropletId> {
         let contents = self.writer.as_ref().and_then(|writer| writer.read().ok());
         contents.map_or_else(BTreeSet::new, |contents| legacy::clones(&contents.records))

@@ -45,7 +45,6 @@ pub struct Tail {
 
 impl Tail {
     /// Starts at the end of the journal in this folder.
-    #[must_use]
     pub fn new(folder: &Path) -> Self {
         let path = file::path(folder);
         Self { position: fs::metadata(&path).map_or(0, |about| about.len()), path }

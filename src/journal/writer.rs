@@ -40,7 +40,6 @@ enum WriteError {
 
 impl JournalWriter {
     /// A writer for the journal in this folder. The file is created with the first record.
-    #[must_use]
     pub fn new(folder: &Path, author: Author) -> Self {
         Self { path: file::path(folder), author, queue: OnceLock::new(), error: Arc::default() }
     }

@@ -72,7 +72,6 @@ pub enum KeyAction {
 
 impl KeyAction {
     /// Returns true for actions that change the cloud, and therefore open a confirmation first.
-    #[must_use]
     pub fn needs_confirmation(self) -> bool {
         matches!(self, Self::Operate(_) | Self::ToggleAuto | Self::Limits | Self::TakeBack)
     }
@@ -84,7 +83,6 @@ impl KeyAction {
     }
 
     /// Returns true for actions that move a selection, a cursor or a text.
-    #[must_use]
     pub fn is_navigation(self) -> bool {
         use KeyAction::{Down, First, Last, Left, PageDown, PageUp, Right, Up};
         matches!(self, Up | Down | Left | Right | PageUp | PageDown | First | Last)

@@ -58,7 +58,6 @@ pub struct Binding {
 
 impl Binding {
     /// Returns true for actions that only exist in the demo.
-    #[must_use]
     pub fn is_demo(&self) -> bool {
         self.group == table::DEMO
     }
@@ -78,7 +77,6 @@ impl Default for Keymap {
 
 impl Keymap {
     /// Returns one binding for each action, in the order of the help.
-    #[must_use]
     pub fn bindings(&self) -> &[Binding] {
         // `overrides` may add bindings after these.
         &self.bindings[..table::BINDINGS.len()]
@@ -89,7 +87,6 @@ impl Keymap {
     }
 
     /// Returns the action of a key in this context.
-    #[must_use]
     pub fn action(&self, context: KeyContext, demo: bool, event: &KeyEvent) -> Option<KeyAction> {
         let pressed = Key::from(event);
         let binding = self.find(context, demo, pressed)?;
@@ -108,13 +105,11 @@ impl Keymap {
     }
 
     /// Returns the first key of an action in this context, as the screen shows it.
-    #[must_use]
     pub fn key(&self, context: KeyContext, action: KeyAction) -> Option<String> {
         self.active_keys(context, |binding| binding.action == action).next().map(Key::to_string)
     }
 
     /// Formats the keys of a binding: `k / up`.
-    #[must_use]
     pub fn keys(&self, binding: &Binding) -> String {
         if *binding.keys == *table::DIGITS {
             return "1-9".to_owned();
@@ -135,7 +130,6 @@ impl Keymap {
     }
 
     /// Returns the key bindings as a Markdown table.
-    #[must_use]
     pub fn markdown(&self) -> String {
         let mut text = String::new();
         let mut group = "";

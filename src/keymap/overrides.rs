@@ -73,7 +73,6 @@ impl Binding {
 
 impl Keymap {
     /// Returns the key bindings with these changes, and the keys that could not be bound.
-    #[must_use]
     pub fn with_overrides(&self, overrides: &[KeyOverride]) -> (Self, Vec<KeyConflict>) {
         let mut bindings = self.bindings.clone();
         for KeyOverride { name, keys, contexts } in overrides {

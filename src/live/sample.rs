@@ -115,7 +115,6 @@ pub struct LiveSample {
 
 impl LiveSample {
     /// A sample that only knows the disks.
-    #[must_use]
     pub fn new(second: i64, uptime_s: f64, scan: Option<Arc<Scan>>, disks: Arc<Vec<Disk>>) -> Self {
         let fullest = disks.iter().map(Disk::percent).reduce(f64::max);
         Self { second, uptime_s, is_serving: true, scan, disks, values: [f32::NAN; Gauge::ALL.len()] }
@@ -157,7 +156,6 @@ pub struct Scan {
 
 impl Scan {
     /// Most programs are idle, so it shares those that are the same as in the previous scan.
-    #[must_use]
     pub fn new(
         seconds: (i64, i64),
         cores: f64,

@@ -74,7 +74,6 @@ pub struct Collector {
 
 impl Collector {
     /// Starts without any droplet. All droplets share the query's lines from the past.
-    #[must_use]
     pub fn new(reader: Arc<dyn LogReader>, query: LogQuery) -> Self {
         let (sender, reports) = mpsc::channel(MAX_REPORTS);
         let mut ticks = interval(BATCH_INTERVAL);

@@ -80,7 +80,6 @@ pub struct LogOrigin {
 
 impl LogOrigin {
     /// Returns the origin of this droplet's lines.
-    #[must_use]
     pub fn new(droplet: &Droplet) -> Arc<Self> {
         Arc::new(Self { name: escape(&droplet.name).into_owned(), id: droplet.id })
     }

@@ -29,7 +29,6 @@ pub enum LogNotice {
 
 impl LogNotice {
     /// Returns true if the log could not be read.
-    #[must_use]
     pub fn is_failure(&self) -> bool {
         matches!(self, Self::Unreachable(_) | Self::JournalDenied | Self::Exited(1..))
     }

@@ -12,7 +12,6 @@ const MAX_DISCARD_OPERATIONS: usize = 5;
 
 /// Returns true if a requested operation may start after this recovery. If the recovery was refused, another controller was
 /// faster, or the next operation is refused for the same reason.
-#[must_use]
 pub fn allows_next(recovery: &OperationState) -> bool {
     recovery.was_refused_at_start() || recovery.outcome.as_ref().is_some_and(Outcome::is_done)
 }

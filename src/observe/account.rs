@@ -76,7 +76,6 @@ async fn optional<T>(part: &'static str, list: impl Future<Output = Result<T, Cl
 }
 
 /// Returns how many requests it takes to list these resources.
-#[must_use]
 pub fn listing_requests(resources: &Resources) -> u32 {
     let pages = resources.droplets.len().div_ceil(Observation::DROPLETS_PER_REQUEST).max(1);
     u32::try_from(pages + resources.balancers.len() / 50 + resources.pools.len() + 3).unwrap_or(u32::MAX)

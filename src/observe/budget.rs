@@ -23,7 +23,6 @@ pub enum Scarcity {
 
 /// Returns in how many steps of the API the metrics of this many droplets are read once, if no other program uses the requests.
 /// More than one step delays decisions.
-#[must_use]
 pub fn steps_per_reading(droplets: usize, metrics: &[Metric], timing: &Timing, hour_limit: u32) -> u32 {
     let per_step = f64::from(hour_limit) * SHARE_OF_HOUR * timing.metrics_step.div_duration_f64(HOUR);
     Sampling::new(droplets, per_step / requests_per_droplet(metrics)).steps

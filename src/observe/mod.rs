@@ -107,7 +107,6 @@ pub(crate) struct ClusterObserver {
 }
 
 impl ClusterObserver {
-    #[must_use]
     pub fn new(cloud: Arc<dyn DynCloud>, spec: Arc<ClusterSpec>, selection: MetricSelection) -> Self {
         Self {
             cloud: Arc::new(ConsistentCloud::new(cloud, &spec.timing)),
@@ -184,7 +183,6 @@ impl ClusterObserver {
     }
 
     /// The history that has been fetched.
-    #[must_use]
     pub fn samples(&self) -> &Samples {
         &self.samples
     }
@@ -200,7 +198,6 @@ impl ClusterObserver {
     }
 
     /// How much history is kept.
-    #[must_use]
     pub fn range(&self) -> Duration {
         self.selection.range
     }

@@ -169,24 +169,20 @@ impl Samples {
     }
 
     /// Increases whenever samples change.
-    #[must_use]
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
-    #[must_use]
     pub fn droplets(&self) -> &BTreeMap<DropletId, BTreeMap<Metric, Series>> {
         &self.droplets
     }
 
     /// The number of serving droplets at each refresh. Before the first one, it comes from the health checks.
-    #[must_use]
     pub fn serving_counts(&self) -> &Series {
         &self.serving_counts
     }
 
     /// Returns one series per metric: the mean over all droplets with a sample, or the load balancer's value.
-    #[must_use]
     pub fn cluster_series(&self) -> BTreeMap<Metric, Series> {
         let mut cluster: BTreeMap<Metric, Series> = BTreeMap::new();
         for metric in Metric::ALL {

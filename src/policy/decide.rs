@@ -25,7 +25,6 @@ struct Recommendation {
 }
 
 /// Decides what to do with a cluster, and why.
-#[must_use]
 pub fn decide(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Decision {
     let current = available_count(observation);
     let tracked = target::recommend(observation, current, policy);

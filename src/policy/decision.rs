@@ -90,14 +90,12 @@ impl Rule {
     }
 
     /// Says that the scale-up threshold is crossed: `CPU 78% is above 70%`.
-    #[must_use]
     pub fn explain_busy(&self, format: impl Fn(Metric, f64) -> String) -> String {
         let side = if self.metric.busy() == Busy::High { "above" } else { "below" };
         self.compare(self.up, side, format)
     }
 
     /// Says that the scale-down threshold is not crossed: `CPU 43% is not below 40%`.
-    #[must_use]
     pub fn explain_not_calm(&self, format: impl Fn(Metric, f64) -> String) -> String {
         let side = if self.metric.busy() == Busy::High { "not below" } else { "not above" };
         self.compare(self.down, side, format)
@@ -150,7 +148,6 @@ pub struct Need {
 impl Need {
     /// Says why a metric that is above its target adds no droplet now. `None` if it is not above its target, or if the number
     /// of droplets can be calculated.
-    #[must_use]
     pub fn explain_patience(&self) -> Option<&'static str> {
         let is_busy = super::stepwise::applies_to(self.metric) && self.value > self.target;
         is_busy.then_some(match self.droplets {
@@ -163,7 +160,6 @@ impl Need {
 
     /// Returns the value below which the metric must stay until a droplet is removed. `None` if the number of droplets can be
     /// calculated instead.
-    #[must_use]
     pub fn calm_below(&self) -> Option<f64> {
         super::stepwise::calm_below(self.metric, self.target)
     }
@@ -282,20 +278,17 @@ pub struct Decision {
 
 impl Decision {
     /// The droplet to remove, if the reason names one.
-    #[must_use]
     pub fn target(&self) -> Option<DropletId> {
         if let Reason::Unhealthy { droplet, .. } = self.reason { Some(droplet) } else { None }
     }
 
     /// How many droplets to add or remove now.
-    #[must_use]
     pub fn change(&self) -> usize {
         // Removing a clone that does not serve changes nothing else.
         if self.action == ScalingAction::NoChange { 0 } else { self.desired.abs_diff(self.current).max(1) }
     }
 
     /// The reason in a few characters, for a scaling record.
-    #[must_use]
     pub fn logged_reason(&self) -> RecordedReason {
         match &self.reason {
             Reason::Target { need } => RecordedReason::Target(need.metric, need.value, need.target),

@@ -90,13 +90,11 @@ impl Need {
 
 impl Decision {
     /// Explains why `wanted` is what it is, with the values behind it.
-    #[must_use]
     pub fn why(&self) -> String {
         self.why_with(Metric::format)
     }
 
     /// Like [`Self::why`], with another format for values.
-    #[must_use]
     pub fn why_with(&self, format: impl Fn(Metric, f64) -> String) -> String {
         let explain = |metrics: &[Metric], explain: &dyn Fn(&Rule) -> String| {
             let rules = self.rules.iter().filter(|rule| metrics.contains(&rule.metric));

@@ -103,7 +103,6 @@ impl fmt::Display for Forecast {
 
 impl Forecast {
     /// Explains why droplets are removed.
-    #[must_use]
     pub fn explain_removal(&self) -> String {
         let later = self.later.unwrap_or(self.droplets);
         format!(
@@ -116,7 +115,6 @@ impl Forecast {
 }
 
 /// Forecasts what a metric with a target will need, given the number of droplets that serve or soon will. `None` if the requests are unknown.
-#[must_use]
 pub fn forecast(
     observation: &Observation,
     metric: Metric,

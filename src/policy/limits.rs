@@ -5,7 +5,6 @@ use crate::cluster::{ClusterSpec, MAX_MEMBERS_BY_ID, Membership, Observation, Pr
 
 impl Policy {
     /// Returns how many droplets the maximum and the spending limit allow to add, and why not more.
-    #[must_use]
     pub fn room(&self, observation: &Observation, spec: &ClusterSpec) -> (usize, Refusal) {
         self.room_for(observation.highest_clone_price(spec), 0, observation)
     }

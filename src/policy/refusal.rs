@@ -255,13 +255,11 @@ pub enum NotReleased {
 
 impl Refusal {
     /// Returns true if a removal is refused because the cluster needs the clone.
-    #[must_use]
     pub fn needs_clone(&self) -> bool {
         matches!(self, Self::AtMinimum { .. } | Self::MassFailure(_))
     }
 
     /// Returns true if the cluster cannot grow until a user does something.
-    #[must_use]
     pub fn needs_attention(&self) -> bool {
         matches!(
             self,
@@ -311,7 +309,6 @@ impl Refusal {
     }
 
     /// Returns the refusal that follows from the flags the program was started with.
-    #[must_use]
     pub fn from_flags(read_only: bool, dry_run: bool) -> Option<Self> {
         if dry_run { Some(Self::DryRun) } else { read_only.then_some(Self::ReadOnly) }
     }
@@ -341,7 +338,6 @@ impl Refusal {
     }
 
     /// The refusal while another controller holds this lock.
-    #[must_use]
     pub fn in_flight(lock: &Lock, now: Timestamp) -> Self {
         let lock_expires_in = Some(Lock::LEASE.saturating_sub(elapsed(lock.at, now)));
         Self::InFlight { host: lock.host.clone(), lock_expires_in }

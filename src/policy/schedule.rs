@@ -67,7 +67,6 @@ impl Default for Schedule {
 
 impl Schedule {
     /// Formats a time in the time zone of the schedule.
-    #[must_use]
     pub fn format(&self, at: Timestamp) -> String {
         at.to_zoned_datetime(self.time_zone.clone()).strftime("%a %Y-%m-%d %H:%M %Z").to_string()
     }
@@ -126,7 +125,6 @@ impl Policy {
     }
 
     /// Returns the limits that the configuration sets for this time.
-    #[must_use]
     pub fn limits(&self, now: Timestamp) -> Limits {
         self.limits_at(now, None)
     }
@@ -147,7 +145,6 @@ impl Policy {
     }
 
     /// Returns the next limits of the cluster, and when they start.
-    #[must_use]
     pub fn next_limits(&self, observation: &Observation) -> Option<(ZonedDateTime, Limits)> {
         let (now, temporary) = (observation.at, observation.temporary_limits());
         let dates = self.schedule.dates().flat_map(|((from, until), _)| [from, until]);

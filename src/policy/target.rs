@@ -47,7 +47,6 @@ pub struct TargetRecommendation {
 }
 
 /// Recommends a number of droplets, given the past load and the number of droplets that serve or soon will.
-#[must_use]
 pub fn recommend(observation: &Observation, current: usize, policy: &Policy) -> TargetRecommendation {
     let (history, now) = (&observation.history, observation.at);
     let lookback = policy.paced(LOOKBACK);
@@ -91,7 +90,6 @@ pub(super) fn calm_known_at(history: &[LoadSample], metric: Metric, policy: &Pol
 }
 
 /// Returns how many droplets would have kept a metric at its target. `None` without a target, or if more droplets may not help.
-#[must_use]
 pub fn droplets_at_target(policy: &Policy, metric: Metric, value: f64, serving: f64) -> Option<f64> {
     let target = policy.targets.get(&metric).filter(|_| !stepwise::applies_to(metric))?;
     Some(value * serving * hidden_load(metric, value) / target)

@@ -15,13 +15,11 @@ pub struct ClusterFlags(Vec<String>);
 
 impl ClusterFlags {
     /// The flags that this command was called with, and the name of the cluster if there are several.
-    #[must_use]
     pub fn new(global: &Global, config: &Config) -> Self {
         Self::with_cluster(global, (config.clusters.len() > 1).then(|| config.cluster().spec.name.clone()))
     }
 
     /// The flags that this command was called with, but for this cluster.
-    #[must_use]
     pub fn with_cluster(global: &Global, cluster: Option<String>) -> Self {
         let path = |path: &Path| path.display().to_string();
         let flags = [
@@ -36,13 +34,11 @@ impl ClusterFlags {
     }
 
     /// Returns the command for the same cluster.
-    #[must_use]
     pub fn command(&self, command: &str) -> String {
         format!("dropscale {command}{self}")
     }
 
     /// Adds the flags to the commands in a message.
-    #[must_use]
     pub fn complete(&self, message: &str) -> String {
         add_flags(message, &self.to_string())
     }

@@ -26,7 +26,6 @@ pub struct ConfigWatch {
 
 impl ConfigWatch {
     /// Watches the file of this configuration. Create it right after reading the configuration.
-    #[must_use]
     pub fn new(config: &Config) -> Self {
         let version = config.file.as_deref().and_then(read_version);
         Self { path: config.file.clone(), version, changed_at: None, is_hanging: false }

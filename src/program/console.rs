@@ -70,7 +70,6 @@ pub enum Ink {
 }
 
 impl Style {
-    #[must_use]
     pub fn paint(self, ink: Ink, text: &str) -> String {
         let code = match ink {
             _ if !self.color => return text.to_owned(),
@@ -85,7 +84,6 @@ impl Style {
 }
 
 /// Makes text from elsewhere safe to print; with `--ascii`, other characters become `?`.
-#[must_use]
 pub fn safe(text: &str, style: Style) -> String {
     let text = clean(text);
     if style.ascii { text_to_ascii(&text) } else { text.into_owned() }
@@ -107,7 +105,6 @@ fn document_to_ascii(document: &str) -> String {
 
 impl Console {
     /// The console of this process, set up by flags and environment.
-    #[must_use]
     pub fn new(global: &Global, environment: &Environment) -> Self {
         let out_is_terminal = io::stdout().is_terminal();
         let output = global.output.unwrap_or(if out_is_terminal { Output::Text } else { Output::Json });
@@ -250,7 +247,6 @@ impl Console {
     }
 
     /// Prints a failure, in JSON also to standard output. Returns its exit code.
-    #[must_use]
     pub fn fail(self, failure: &Failure) -> Exit {
         let Some(message) = &failure.message else { return failure.exit };
         if self.format == OutputFormat::Json {

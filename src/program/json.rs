@@ -75,7 +75,6 @@ pub struct StatusValues<'a> {
     pub command_flags: &'a ClusterFlags,
 }
 
-#[must_use]
 pub fn status(StatusValues { evaluation, spec, policy, usage, command_flags }: StatusValues<'_>) -> Value {
     let Evaluation { observation, decision, findings, .. } = evaluation;
     let droplet = |member: &Member| {
@@ -125,14 +124,12 @@ pub fn status(StatusValues { evaluation, spec, policy, usage, command_flags }: S
     })
 }
 
-#[must_use]
 pub fn next_limits(policy: &Policy, observation: &Observation) -> Value {
     let next = policy.next_limits(observation);
     next.map_or(Value::Null, |(at, limits)| json!({ "at": at.timestamp(), "min": limits.min, "max": limits.max }))
 }
 
 /// The document of `info`, with the droplets as the API returns them.
-#[must_use]
 pub fn info(config: &Config, token_origin: &str, observation: &Observation, droplets: &[Value]) -> Value {
     let cluster = config.cluster();
     let (spec, policy) = (&cluster.spec, &cluster.policy);
@@ -174,7 +171,6 @@ pub fn info(config: &Config, token_origin: &str, observation: &Observation, drop
 }
 
 /// The document of an operation that has ended.
-#[must_use]
 pub fn operation(state: &OperationState) -> Value {
     let outcome = state.outcome.as_ref();
     json!({
@@ -186,7 +182,6 @@ pub fn operation(state: &OperationState) -> Value {
 
 /// The progress of an operation. Its first clone is also described by the fields that were there before an operation could
 /// work on several.
-#[must_use]
 pub fn progress(state: &OperationState) -> Value {
     let mut document = json!(state);
     if let Some(clone) = state.clones.first() {
@@ -198,7 +193,6 @@ pub fn progress(state: &OperationState) -> Value {
 }
 
 /// The document of a dry run. The first clone is also described by the fields that were there before a plan could have several.
-#[must_use]
 pub fn planned(plan: &impl serde::Serialize) -> Value {
     let mut plan = json!(plan);
     if let Some(name) = plan["names"].get(0).cloned() {
@@ -211,13 +205,11 @@ pub fn planned(plan: &impl serde::Serialize) -> Value {
 }
 
 /// The document of an operation that was not started.
-#[must_use]
 pub fn refused(reason: &str) -> Value {
     json!({ "success": false, "msg": reason })
 }
 
 /// The document of `auto`, with that of the operation for this action.
-#[must_use]
 pub fn auto(status: &Value, action: ScalingAction, operation: Value) -> Value {
     let (up, down) = match action {
         ScalingAction::Up => (operation, refused("")),

@@ -36,7 +36,6 @@ pub struct RequestCache {
 
 impl RequestCache {
     /// The cache of a cluster in the state folder.
-    #[must_use]
     pub fn new(folder: &std::path::Path, api_url: &str, spec: &ClusterSpec) -> Self {
         let is_plain = |c: char| if c.is_ascii_alphanumeric() || c == '-' { c } else { '_' };
         let name: String = spec.name.chars().map(is_plain).collect();
@@ -47,7 +46,6 @@ impl RequestCache {
     }
 
     /// Returns the samples. An unreadable file is like none.
-    #[must_use]
     pub fn load(&self) -> Series {
         self.unless_hanging(Self::read).unwrap_or_default()
     }

@@ -98,7 +98,6 @@ impl Session {
     }
 
     /// The journal writer, unless the journal is off.
-    #[must_use]
     pub fn journal_writer(&self) -> Option<Arc<JournalWriter>> {
         self.journal_writer.clone()
     }
@@ -113,7 +112,6 @@ impl Session {
     }
 
     /// Returns an observer of the selected cluster that reads no metrics.
-    #[must_use]
     pub fn observer(&self) -> ClusterObserver {
         ClusterObserver::new(self.client.clone(), Arc::clone(self.spec()), MetricSelection::default())
             .with_writes_of(Arc::clone(&self.cloud))
@@ -127,7 +125,6 @@ impl Session {
     }
 
     /// Returns a controller for the selected cluster.
-    #[must_use]
     pub fn controller(&self) -> ClusterController {
         let (spec, policy) = (Arc::clone(self.spec()), Arc::clone(self.policy()));
         let metrics = SCALE_GO_METRICS.map(|(metric, _)| metric);
@@ -143,7 +140,6 @@ impl Session {
     }
 
     /// Returns a controller that also reads what can be a problem.
-    #[must_use]
     pub fn status_controller(&self) -> ClusterController {
         let mut controller = self.controller();
         controller.show(&[&SCALE_GO_METRICS.map(|(metric, _)| metric)[..], &Metric::WATCHED].concat(), Duration::ZERO);
@@ -151,18 +147,15 @@ impl Session {
     }
 
     /// Returns a controller that may change the cluster.
-    #[must_use]
     pub fn scaling_controller(&self) -> ClusterController {
         self.controller().with_upgrade(!self.dry_run && !self.config.read_only)
     }
 
-    #[must_use]
     pub fn spec(&self) -> &Arc<ClusterSpec> {
         &self.config.cluster().spec
     }
 
     /// The selected cluster's scaling policy.
-    #[must_use]
     pub fn policy(&self) -> &Arc<Policy> {
         &self.config.cluster().policy
     }
@@ -207,7 +200,6 @@ fn author(environment: &Environment) -> Author {
 }
 
 /// Returns a generator of random operation ids.
-#[must_use]
 pub fn random_nonces() -> Nonces {
     Arc::new(|| Nonce::new(fastrand::u64(..)))
 }

@@ -6,7 +6,6 @@ use serde_json::Value;
 const RESERVED: [&str; 7] = ["true", "false", "null", "yes", "no", "on", "off"];
 
 /// Returns a document as YAML, with a line feed at its end.
-#[must_use]
 pub fn to_yaml(document: &Value) -> String {
     let mut yaml = String::new();
     write(document, 0, &mut yaml);

@@ -132,7 +132,6 @@ impl LastWords {
     }
 
     /// Says what was kept. It quotes no line, since those can contain secrets.
-    #[must_use]
     pub fn summary(&self) -> String {
         match &self.problem {
             Some(why) if self.log.is_empty() => format!("The last log lines of {} cannot be read: {why}", self.name),

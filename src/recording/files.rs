@@ -26,7 +26,6 @@ pub struct RecordingLimits {
 }
 
 impl RecordingLimits {
-    #[must_use]
     pub fn new(days: usize, megabytes: usize) -> Self {
         let hours = i64::try_from(days).unwrap_or(i64::MAX).saturating_mul(24);
         Self { hours, bytes: (megabytes as u64).saturating_mul(1_000_000), reserve_bytes: RESERVE_BYTES }
@@ -42,7 +41,6 @@ pub struct RecordingKey {
 }
 
 impl RecordingKey {
-    #[must_use]
     pub fn new(api_url: &str, cluster: &str, account: Option<&str>) -> Self {
         Self { cluster: hash(&format!("{api_url} {cluster}")), account: account.map_or(0, hash) }
     }

@@ -102,7 +102,6 @@ impl RecordedPeriod {
     }
 
     /// Returns the events without those of one run, the oldest first. Of two processes that report the same, one counts.
-    #[must_use]
     pub fn events_without(&self, own_run: &str) -> Vec<RecordedEvent> {
         const SAME_S: i64 = 300;
         let mut all: Vec<&(Arc<str>, RecordedEvent)> = self.events.iter().collect();
@@ -122,7 +121,6 @@ impl RecordedPeriod {
 }
 
 /// Returns the live samples of a period, by second.
-#[must_use]
 pub fn read_live(state_folders: &[PathBuf], key: RecordingKey, period: [i64; 2]) -> Vec<LiveBatch> {
     let (mut members, mut stored) = (BTreeMap::new(), BTreeMap::<(i64, u64), StoredSample>::new());
     for file in state_folders.iter().flat_map(|folder| files::find(folder, key, period).unwrap_or_default()) {

@@ -40,7 +40,6 @@ pub struct Lane {
 
 impl Lane {
     /// Returns the worst condition within a period, if it was seen then.
-    #[must_use]
     pub fn condition(&self, from: Timestamp, to: Timestamp) -> Option<LaneState> {
         let later = &self.spans[self.spans.partition_point(|([_, end], _)| *end <= from)..];
         later.iter().take_while(|([start, _], _)| *start < to).map(|(_, condition)| *condition).max()
@@ -49,7 +48,6 @@ impl Lane {
 
 impl Playback {
     /// `history` is what the API still knows.
-    #[must_use]
     pub fn new(recording: &RecordedPeriod, history: &PastMetrics, own_run: &str) -> Self {
         let mut last_words = recording.last_words.clone();
         last_words.stable_sort_by_key(|words| words.at);
@@ -60,12 +58,10 @@ impl Playback {
         Self { lanes, covered, means, events: recording.events_without(own_run), last_words }
     }
 
-    #[must_use]
     pub fn covers(&self, at: Timestamp) -> bool {
         self.covered.get(self.covered.partition_point(|[_, end]| *end < at)).is_some_and(|[start, _]| *start <= at)
     }
 
-    #[must_use]
     pub fn lane(&self, id: DropletId) -> Option<&Lane> {
         self.lanes.iter().find(|lane| lane.droplet.id == id.0)
     }

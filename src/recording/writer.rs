@@ -60,14 +60,12 @@ pub struct Recorder {
 
 impl Recorder {
     /// `run` has to be unique, and safe in the name of a file.
-    #[must_use]
     pub fn new(state_folder: &Path, api_url: &str, run: &str, retention: RecordingLimits) -> Self {
         let (state_folder, api_url, run) = (state_folder.to_owned(), api_url.to_owned(), run.to_owned());
         let started = (Timestamp::now().as_second(), Instant::now());
         Self { state_folder, api_url, run, retention, queue: OnceLock::new(), losses: Arc::default(), started }
     }
 
-    #[must_use]
     pub fn key(&self, cluster: &str, account: Option<&str>) -> RecordingKey {
         RecordingKey::new(&self.api_url, cluster, account)
     }
@@ -81,7 +79,6 @@ impl Recorder {
     }
 
     /// Says why entries are being lost.
-    #[must_use]
     pub fn problem(&self) -> Option<String> {
         self.losses.problem.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

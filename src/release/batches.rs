@@ -5,7 +5,6 @@ use std::time::Duration;
 use crate::cluster::Timing;
 
 /// Returns how many of this many clones each step of a release replaces, beginning with the trial.
-#[must_use]
 pub fn release_batches(clones: usize) -> Vec<usize> {
     let (mut batches, mut replaced) = (vec![1], 1);
     while replaced < clones {
@@ -17,7 +16,6 @@ pub fn release_batches(clones: usize) -> Vec<usize> {
 }
 
 /// Returns about how long a step of a release takes.
-#[must_use]
 pub fn release_step_duration(timing: &Timing) -> Duration {
     timing.boot / 6 + timing.metrics_step * 5 + timing.drain + timing.shutdown
 }

@@ -26,7 +26,6 @@ pub enum ReleaseStep {
 }
 
 /// Returns the next step of the running release without regard to limits, or `None` if none is running.
-#[must_use]
 pub fn next_release_step(observation: &Observation, spec: &ClusterSpec) -> Option<ReleaseStep> {
     observation.releasing?;
     let unlimited = Policy { max: usize::MAX / 2, ..Policy::default() };

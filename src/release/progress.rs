@@ -37,7 +37,6 @@ struct ServedVersion {
 
 impl ReleaseProgress {
     /// Describes a cluster under the limits that apply now.
-    #[must_use]
     pub fn new(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Self {
         let step = next_step(observation, spec, policy, None);
         let verdict = observation.release_record().and_then(|record| record.verdict);

@@ -57,7 +57,6 @@ fn expected_snapshot(name: String, observation: &Observation, spec: &ClusterSpec
 
 impl Deployment {
     /// Tries a snapshot, and replaces all clones if it works.
-    #[must_use]
     pub fn start(image: &Image, size: &str, has_extra: bool, in_use: Version, observation: &Observation) -> Self {
         let number = observation.release.as_ref().map_or(0, |release| release.number) + 1;
         let other = Version { image: image.id, size: size.to_owned() };
@@ -101,7 +100,6 @@ impl Deployment {
     }
 
     /// Goes back to the previous version, or continues going back. `None` if a person has done that already.
-    #[must_use]
     pub fn undo(observation: &Observation) -> Option<Self> {
         let current = observation.release.as_ref()?;
         let is_running = observation.releasing.is_some_and(|started| started <= current.number);
@@ -123,7 +121,6 @@ impl Deployment {
     }
 
     /// Continues the running release, unless its snapshot is gone. It asks for the new version, also if that is being taken back.
-    #[must_use]
     pub fn resume(observation: &Observation) -> Option<Self> {
         let started = observation.releasing?;
         let current = observation.release.as_ref().filter(|release| release.number >= started)?;
@@ -177,7 +174,6 @@ impl Deployment {
             if after.outdated_base().is_some_and(|base| after.runs_rejected(base)))
     }
 
-    #[must_use]
     pub fn version(&self) -> &Version {
         self.release.target()
     }

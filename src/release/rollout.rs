@@ -9,7 +9,6 @@ use crate::policy::{NotChanged, NotReleased, Policy, Refusal};
 use crate::sort::Sort;
 
 /// Returns true for clones that a release replaces. Those that a person has protected, powered off or detached stay.
-#[must_use]
 pub fn is_replaceable(member: &Member, spec: &ClusterSpec) -> bool {
     member.is_in_rotation() && is_removable(member, spec)
 }

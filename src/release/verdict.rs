@@ -22,7 +22,6 @@ const WORSE: f64 = 1.25;
 const LONGEST_TRIAL_S: u64 = 3600;
 
 /// Describes in what the new droplets are clearly worse than the others. That alone does not reject their version.
-#[must_use]
 pub fn differences(observation: &Observation) -> Vec<String> {
     let mean = |metric: Metric, is_new: bool| {
         let members =

@@ -19,7 +19,6 @@ pub async fn delete_each_tag(cloud: &dyn DynCloud, tags: &[String]) -> Result<()
 }
 
 /// The expired tags on the cluster's droplets. Every operation leaves some, and a later one deletes them.
-#[must_use]
 pub fn expired_tags(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<String> {
     let prefix = &spec.clone_prefix;
     let markers = observation
@@ -54,7 +53,6 @@ fn is_marker_expired(marker: Marker, now: Timestamp, spec: &ClusterSpec, policy:
 }
 
 /// Returns true if the account has unused tags that may belong to a running operation.
-#[must_use]
 pub fn has_recent_unused_tags(all: &[TagSummary], spec: &ClusterSpec) -> bool {
     let mut unused =
         all.iter().filter(|tag| tag.droplets == 0).filter_map(|tag| Tag::of(&spec.clone_prefix, &tag.name));
@@ -62,7 +60,6 @@ pub fn has_recent_unused_tags(all: &[TagSummary], spec: &ClusterSpec) -> bool {
 }
 
 /// The tags of past operations that no droplet has any more, and expired scaling records.
-#[must_use]
 pub fn unused_tags(all: &[TagSummary], spec: &ClusterSpec, policy: &Policy, now: Timestamp) -> Vec<String> {
     let prefix = &spec.clone_prefix;
     let longest = spec.timing.longest_operation().max(policy.scaling_interval);

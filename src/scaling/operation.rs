@@ -18,25 +18,21 @@ pub struct Operation {
 
 impl Operation {
     /// An operation that a person has confirmed. The cooldown and a pause were only warnings.
-    #[must_use]
     pub fn requested(change: Change) -> Self {
         Self { change, decision: None }
     }
 
     /// Returns true if a person requested it.
-    #[must_use]
     pub fn is_requested(&self) -> bool {
         self.decision.is_none()
     }
 
     /// The kind of operation, which has the words for it.
-    #[must_use]
     pub fn kind(&self) -> &'static OperationKind {
         self.change.kind()
     }
 
     /// The reason for it, human-readable.
-    #[must_use]
     pub fn reason(&self) -> String {
         Order::from(self.clone()).reason()
     }

@@ -64,7 +64,6 @@ pub struct PlannedDroplet {
 
 impl PlannedDroplet {
     /// Plans to work on this member.
-    #[must_use]
     pub fn new(member: &Member) -> Self {
         let droplet = &member.droplet;
         Self { droplet: droplet.id, name: droplet.name.clone(), price: droplet.size.price }
@@ -72,19 +71,16 @@ impl PlannedDroplet {
 }
 
 impl Plan {
-    #[must_use]
     pub fn existing(&self) -> &[PlannedDroplet] {
         if let PlannedDroplets::Existing { clones } = &self.droplets { clones } else { &[] }
     }
 
     /// Returns the names of the clones that are created.
-    #[must_use]
     pub fn new_names(&self) -> &[String] {
         if let PlannedDroplets::New { names, .. } = &self.droplets { names } else { &[] }
     }
 
     /// Returns the number of droplets that it works on.
-    #[must_use]
     pub fn droplet_count(&self) -> usize {
         self.existing().len() + self.new_names().len()
     }

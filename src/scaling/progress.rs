@@ -39,7 +39,6 @@ pub enum Phase {
 
 impl Phase {
     /// Describes it in a few words, such as `booting`.
-    #[must_use]
     pub fn describe(self) -> &'static str {
         match self {
             Self::Lock => "locking the cluster",
@@ -58,7 +57,6 @@ impl Phase {
     }
 
     /// Returns the words for "completed" and "running", if the phase matters to people who watch an operation.
-    #[must_use]
     pub fn words(self) -> Option<(&'static str, &'static str)> {
         match self {
             Self::Create => Some(("created", "creating")),
@@ -74,7 +72,6 @@ impl Phase {
     }
 
     /// The longest it may take.
-    #[must_use]
     pub fn deadline(self, timing: &Timing) -> Duration {
         match self {
             Self::Lock => timing.lock_settle * 10,
@@ -89,7 +86,6 @@ impl Phase {
     }
 
     /// Its usual duration, for a progress display.
-    #[must_use]
     pub fn expected(self, timing: &Timing) -> Duration {
         match self {
             Self::Lock => timing.lock_settle * 2,
@@ -135,7 +131,6 @@ impl Outcome {
         }
     }
 
-    #[must_use]
     pub fn text(&self) -> &str {
         match self {
             Self::Done(text) | Self::Refused(text) | Self::Failed(text) => text,
@@ -143,7 +138,6 @@ impl Outcome {
     }
 
     /// Returns true if the operation succeeded.
-    #[must_use]
     pub fn is_done(&self) -> bool {
         matches!(self, Self::Done(_))
     }
@@ -163,13 +157,11 @@ pub struct CloneProgress {
 }
 
 impl CloneProgress {
-    #[must_use]
     pub fn current(&self) -> Option<&PhaseState> {
         self.phases.last().filter(|phase| phase.ended_at.is_none())
     }
 
     /// Returns true if the operation has ended while DigitalOcean was still creating the clone.
-    #[must_use]
     pub fn is_left_to_cloud(&self) -> bool {
         let is_booting = self.phases.last().is_some_and(|phase| phase.phase == Phase::Boot);
         is_booting && self.outcome.as_ref().is_some_and(Outcome::is_done)
@@ -206,19 +198,16 @@ pub struct OperationState {
 
 impl OperationState {
     /// Returns true if it was refused before it worked on any droplet.
-    #[must_use]
     pub fn was_refused_at_start(&self) -> bool {
         self.droplets().next().is_none() && matches!(self.outcome, Some(Outcome::Refused(_)))
     }
 
     /// The clone it is working on: of several, the first one that has not ended.
-    #[must_use]
     pub fn active(&self) -> Option<&CloneProgress> {
         self.clones.iter().find(|clone| clone.current().is_some())
     }
 
     /// The running phase of the active clone.
-    #[must_use]
     pub fn current(&self) -> Option<&PhaseState> {
         self.active()?.current()
     }
@@ -245,13 +234,11 @@ impl OperationState {
     }
 
     /// The droplet, if it works on exactly one.
-    #[must_use]
     pub fn droplet(&self) -> Option<DropletId> {
         if let [clone] = &*self.clones { clone.droplet } else { None }
     }
 
     /// The names of the clones, as far as they are known.
-    #[must_use]
     pub fn names(&self) -> Vec<&str> {
         self.clones.iter().filter_map(|clone| clone.name.as_deref()).collect()
     }

@@ -28,7 +28,6 @@ pub(crate) struct ClusterScaler {
 }
 
 impl ClusterScaler {
-    #[must_use]
     pub fn new(cloud: Arc<dyn DynCloud>, spec: Arc<ClusterSpec>, policy: Arc<Policy>, nonces: Nonces) -> Self {
         Self { cloud, spec, policy, nonces, stop: watch::Sender::new(false), record_output: None }
     }

@@ -51,13 +51,11 @@ impl Inventory {
     }
 
     /// Returns true if an Autoscale Pool created the droplet, and may destroy it.
-    #[must_use]
     pub fn is_in_pool(&self, droplet: &Droplet) -> bool {
         self.pool_members.contains(&droplet.id)
     }
 
     /// Returns the droplets behind a load balancer.
-    #[must_use]
     pub fn members(&self, balancer: &LoadBalancer) -> Vec<&Droplet> {
         self.droplets.iter().filter(|droplet| is_member(balancer, droplet)).collect()
     }
@@ -71,7 +69,6 @@ impl Inventory {
 
 impl Configured {
     /// Returns the name of the cluster that a droplet belongs to.
-    #[must_use]
     pub fn cluster_of(&self, droplet: &Droplet) -> Option<&str> {
         self.tags.iter().position(|tag| droplet.has_tag(tag)).map(|index| self.names[index].as_str())
     }

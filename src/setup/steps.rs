@@ -42,7 +42,6 @@ impl Proposal {
     }
 
     /// Returns what has to be done, the longest step last.
-    #[must_use]
     pub fn steps(&self, power_off: bool) -> Vec<SetupStep<'_>> {
         let base = &self.base;
         let mut steps = Vec::new();
@@ -68,7 +67,6 @@ impl Proposal {
 }
 
 impl SetupStep<'_> {
-    #[must_use]
     pub fn describe(&self) -> String {
         match self {
             Self::Tag { droplet, tag } => format!("Tag {} with {tag}", droplet.name),
@@ -86,7 +84,6 @@ impl SetupStep<'_> {
     }
 
     /// Returns the most that it adds to the bill, in dollars per month.
-    #[must_use]
     pub fn monthly(&self) -> f64 {
         match self {
             Self::Tag { .. } | Self::Attach { .. } => 0.0,
@@ -96,7 +93,6 @@ impl SetupStep<'_> {
     }
 
     /// Returns the scope that only this step needs, if any.
-    #[must_use]
     pub fn scope(&self) -> Option<&'static str> {
         match self {
             Self::Tag { .. } | Self::Attach { .. } => None,
@@ -106,7 +102,6 @@ impl SetupStep<'_> {
     }
 
     /// Returns the requests that change something.
-    #[must_use]
     pub fn requests(&self) -> Vec<ApiRequest> {
         match self {
             Self::Tag { droplet, tag } => ApiRequest::add_tag(tag, droplet.id).to_vec(),

@@ -60,7 +60,6 @@ pub struct Traffic {
 
 impl Traffic {
     /// Returns the traffic of this many requests with the responses of all members.
-    #[must_use]
     pub fn new(requests_per_second: f64, responses: impl IntoIterator<Item = Response>) -> Self {
         responses.into_iter().fold(Self { requests_per_second, ..Self::default() }, |traffic, response| Self {
             responses_per_second: traffic.responses_per_second + response.per_second,
@@ -72,7 +71,6 @@ impl Traffic {
 
 impl Balancer {
     /// Returns the API's `status` and its address.
-    #[must_use]
     pub fn status(&self, now_ms: i64) -> (&'static str, &'static str) {
         if self.active_at_ms <= now_ms { ("active", "192.0.2.80") } else { ("new", "") }
     }

@@ -14,7 +14,6 @@ pub struct TokioClock {
 
 impl TokioClock {
     /// Returns a clock that shows `epoch` now.
-    #[must_use]
     pub fn starting_at(epoch: Timestamp) -> Self {
         Self { epoch, started_at: Instant::now() }
     }

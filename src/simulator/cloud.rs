@@ -35,7 +35,6 @@ pub struct SimulatedCloud {
 
 impl SimulatedCloud {
     /// Returns a client with this local clock, which may differ from the world's.
-    #[must_use]
     pub fn new(world: SharedWorld, clock: Arc<dyn Clock>) -> Self {
         Self { world, clock: ServerClock::new(clock), caller: 0, hides_releases: false, hooks: Arc::new(Processes) }
     }
@@ -71,7 +70,6 @@ impl SimulatedCloud {
         }
     }
 
-    #[must_use]
     pub fn world(&self) -> &SharedWorld {
         &self.world
     }

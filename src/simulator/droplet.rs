@@ -82,7 +82,6 @@ pub struct Blueprint {
 }
 
 impl Droplet {
-    #[must_use]
     pub fn new(id: u64, now_ms: i64, blueprint: Blueprint, machine: Machine) -> Self {
         let Blueprint { name, size, region, vpc, image, tags, monitoring, is_private, has_ipv6 } = blueprint;
         Self {
@@ -110,7 +109,6 @@ impl Droplet {
     }
 
     /// Returns the API's `status`.
-    #[must_use]
     pub fn status(&self) -> &'static str {
         match self.state {
             State::New { .. } => "new",
@@ -120,32 +118,27 @@ impl Droplet {
     }
 
     /// Returns true while it is being created and cannot be changed.
-    #[must_use]
     pub fn is_locked(&self) -> bool {
         matches!(self.state, State::New { .. })
     }
 
     /// Returns the API's `features`.
-    #[must_use]
     pub fn features(&self) -> &'static [&'static str] {
         if self.monitoring { &["monitoring", "private_networking"] } else { &[] }
     }
 
     /// Returns true if it is powered on.
-    #[must_use]
     pub fn is_on(&self) -> bool {
         self.status() == "active"
     }
 
     /// Returns true if it answers requests.
-    #[must_use]
     pub fn is_ready(&self, now_ms: i64) -> bool {
         self.state == State::Active && !self.unhealthy && self.ready_at_ms.is_some_and(|at| at <= now_ms)
     }
 
     /// Returns its addresses, and whether they are public. A new droplet has none. They reach `ssh`, so they are from ranges that
     /// are not routed: 198.18.0.0/15 and `2001:db8::/32`.
-    #[must_use]
     pub fn addresses(&self) -> Vec<(String, bool)> {
         if self.is_locked() {
             return Vec::new();
@@ -162,7 +155,6 @@ impl Droplet {
     }
 
     /// Returns its tags at a time, if they are still known.
-    #[must_use]
     pub fn tags_at(&self, at_ms: i64) -> Option<&BTreeSet<String>> {
         self.tag_history.iter().rev().find(|(since, _)| *since <= at_ms).map(|(_, tags)| tags)
     }

@@ -17,7 +17,6 @@ pub struct ApiError {
 }
 
 impl ApiError {
-    #[must_use]
     pub fn new(status: u16, message: impl Into<String>) -> Self {
         let (id, kind) = match status {
             400 => ("bad_request", CloudErrorKind::Rejected),
@@ -33,38 +32,32 @@ impl ApiError {
     }
 
     /// The resource does not exist.
-    #[must_use]
     pub fn not_found() -> Self {
         Self::new(404, "The resource you were accessing could not be found.")
     }
 
     /// The request is invalid.
-    #[must_use]
     pub fn unprocessable(message: impl Into<String>) -> Self {
         Self::new(422, message)
     }
 
     /// The token is missing or wrong.
-    #[must_use]
     pub fn unauthorized() -> Self {
         Self::new(401, "Unable to authenticate you.")
     }
 
     /// The token lacks a scope. The capital letter is DigitalOcean's.
-    #[must_use]
     pub fn missing_scope() -> Self {
         Self { id: "Forbidden", ..Self::new(403, "You are not authorized to perform this operation") }
     }
 
     /// The load balancer still applies the last change.
-    #[must_use]
     pub fn balancer_busy() -> Self {
         let message = "Load Balancer can't be updated while it processes previous actions";
         Self { kind: CloudErrorKind::Temporary, ..Self::new(403, message) }
     }
 
     /// Another action runs on the droplet. DigitalOcean words this in two ways.
-    #[must_use]
     pub fn pending_event(is_plural: bool) -> Self {
         let message = if is_plural {
             "there are currently blocking events processing for one or more of the droplets"
@@ -75,41 +68,35 @@ impl ApiError {
     }
 
     /// The account has as many droplets as it may have.
-    #[must_use]
     pub fn droplet_limit() -> Self {
         let message = "creating this/these droplet(s) will exceed your droplet limit";
         Self { kind: CloudErrorKind::AccountLimit, ..Self::unprocessable(message) }
     }
 
     /// The droplet size is sold out in the region.
-    #[must_use]
     pub fn size_unavailable() -> Self {
         let message = "Size is not available in this region.";
         Self { kind: CloudErrorKind::SizeUnavailable, ..Self::unprocessable(message) }
     }
 
     /// The droplet size does not exist, or is no longer sold.
-    #[must_use]
     pub fn invalid_size() -> Self {
         let message = "You specified an invalid size for Droplet creation.";
         Self { kind: CloudErrorKind::SizeUnavailable, ..Self::unprocessable(message) }
     }
 
     /// The account creates as many droplets as it may at the same time.
-    #[must_use]
     pub fn too_many_new_droplets() -> Self {
         Self::unprocessable("Only 10 Droplets can be created at the same time.")
     }
 
     /// A tag has invalid characters. This is the one error without an `id`.
-    #[must_use]
     pub fn invalid_tag(tag: &str) -> Self {
         let message = format!("Error validating resource tag: {tag} contains invalid characters");
         Self { id: "", ..Self::new(400, message) }
     }
 
     /// A rate limit is reached: the minute's with a time to wait, the hour's without.
-    #[must_use]
     pub fn rate_limited(retry_after_s: Option<u64>) -> Self {
         let kind = CloudErrorKind::RateLimited { retry_after: retry_after_s.map(Duration::from_secs) };
         Self { retry_after_s, kind, ..Self::new(429, "API Rate limit exceeded.") }

@@ -108,7 +108,6 @@ fn unavailable() -> u16 {
 
 impl FaultConfig {
     /// Returns true if it can affect this call.
-    #[must_use]
     pub fn affects(&self, call: &Call, since_start: Duration) -> bool {
         since_start >= self.from
             && self.until.is_none_or(|until| since_start < until)
@@ -118,7 +117,6 @@ impl FaultConfig {
     }
 
     /// Returns the fault for one call.
-    #[must_use]
     pub fn fault(&self) -> ApiFault {
         let error = || ApiError::new(self.status, "Unexpected server-side error");
         match self.kind {

@@ -37,7 +37,6 @@ pub struct FirstMinute {
 
 impl FirstMinute {
     /// Chooses faults that each pass within two minutes, and sometimes a preparation that outlives this timeout.
-    #[must_use]
     pub fn random(rng: &mut Rng, timeout: Duration) -> Self {
         let mut maybe = |longest_s| Duration::from_secs(if rng.bool() { rng.u64(0..longest_s) } else { 0 });
         let (key_after, cloud_init) = (maybe(120), maybe(90));
@@ -89,7 +88,6 @@ impl SshServers {
     }
 
     /// Returns the hooks of a process. `programs` answers all but `clone.prepare`, wherever they run.
-    #[must_use]
     pub fn client(&self, number: u32, settings: CloneHooks, programs: Arc<dyn Hooks>) -> Arc<dyn Hooks> {
         Arc::new(Client { servers: self.clone(), number, settings, programs, pauses: Arc::default() })
     }

@@ -31,7 +31,6 @@ pub struct Limits {
 
 impl Limits {
     /// Returns limits of this many requests.
-    #[must_use]
     pub fn new(hour: u32, minute: u32) -> Self {
         Self { hour, minute, requests_ms: VecDeque::new(), total: 0 }
     }
@@ -59,7 +58,6 @@ impl Limits {
     }
 
     /// Returns the current usage. Without limits nothing seems to be used.
-    #[must_use]
     pub fn usage(&self, now_ms: i64) -> Usage {
         let unused = Usage { sent: self.total, ..Usage::default() };
         if (self.hour, self.minute) == (0, 0) {

@@ -78,7 +78,6 @@ impl Machine {
     }
 
     /// Returns a machine that has just booted.
-    #[must_use]
     pub fn new(vcpus: u32, memory_mib: u64, disk_gib: u64, seed: u64, load_smoothing_s: f64) -> Self {
         let memory_total = memory_mib as f64 * 1_048_576.0;
         let disk_size = disk_gib as f64 * 1_073_741_824.0;
@@ -157,12 +156,10 @@ impl Machine {
     }
 
     /// Returns the current metrics.
-    #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         self.metrics
     }
 
-    #[must_use]
     pub fn response(&self) -> Response {
         self.response
     }

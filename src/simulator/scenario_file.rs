@@ -37,7 +37,6 @@ const EMBEDDED: [(&str, &str); 13] = [
 
 impl Scenario {
     /// Returns the configuration for the cluster.
-    #[must_use]
     pub fn cluster_spec(&self) -> ClusterSpec {
         ClusterSpec {
             name: self.cluster.tag.clone(),
@@ -54,7 +53,6 @@ impl Scenario {
     }
 
     /// Returns the names of the built-in scenarios.
-    #[must_use]
     pub fn names() -> Vec<&'static str> {
         EMBEDDED.iter().map(|(name, _)| *name).collect()
     }

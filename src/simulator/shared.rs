@@ -38,7 +38,6 @@ impl SharedWorld {
         Self { clock, ..self }
     }
 
-    #[must_use]
     pub fn clock(&self) -> &Arc<dyn Clock> {
         &self.clock
     }

@@ -36,7 +36,6 @@ const fn size(
     Size { slug, vcpus, memory_mib, disk_gib, transfer_tib, price_monthly, price_hourly }
 }
 
-#[must_use]
 pub fn by_slug(slug: &str) -> Option<Size> {
     SIZES.into_iter().find(|size| size.slug == slug)
 }

@@ -81,7 +81,6 @@ pub struct Range {
 
 impl Telemetry {
     /// Returns an empty record.
-    #[must_use]
     pub fn new(step_s: i64, all_s: i64, thinned_s: i64) -> Self {
         let retention = Retention { all_s, thinned_s: thinned_s.max(all_s) };
         Self { step_s: step_s.max(1), retention, droplets: HashMap::new(), balancers: HashMap::new() }
@@ -103,7 +102,6 @@ impl Telemetry {
 
     /// Returns a metric of a droplet. `past` are the samples before the recorded ones. Without a working agent only
     /// bandwidth is known, which the hypervisor measures.
-    #[must_use]
     pub fn droplet(
         &self,
         id: u64,
@@ -145,7 +143,6 @@ impl Telemetry {
     }
 
     /// Returns a metric of a load balancer. `past` are the samples before the recorded ones.
-    #[must_use]
     pub fn balancer(
         &self,
         id: &str,
@@ -195,7 +192,6 @@ impl Telemetry {
     }
 
     /// Returns the step of the response to a range of any length.
-    #[must_use]
     pub fn step(&self, start: i64, end: i64) -> i64 {
         let seconds = end.saturating_sub(start).max(1);
         let step = self.step_s;

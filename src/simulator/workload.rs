@@ -97,7 +97,6 @@ impl Workload {
     }
 
     /// Returns the requests per second. The time may be before the start.
-    #[must_use]
     pub fn requests_per_second(&self, seconds_since_start: f64) -> f64 {
         let t = seconds_since_start;
         let noise = self.before.as_deref().filter(|_| t < 0.0).unwrap_or(self).noise(t);
@@ -105,7 +104,6 @@ impl Workload {
     }
 
     /// Returns the requests per second without random variation.
-    #[must_use]
     pub fn usual_requests_per_second(&self, seconds_since_start: f64) -> f64 {
         let t = seconds_since_start;
         if let Some(before) = self.before.as_deref().filter(|_| t < 0.0) {

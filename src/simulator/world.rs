@@ -45,7 +45,6 @@ pub struct Action {
 
 impl Action {
     /// Returns its status at this time.
-    #[must_use]
     pub fn status(&self, now_ms: i64) -> ActionStatus {
         match self.completed_at_ms {
             Some(at) if at <= now_ms => ActionStatus::Completed,
@@ -128,30 +127,25 @@ fn ms(duration: Duration) -> i64 {
 
 impl World {
     /// Returns the current time in milliseconds since 1970.
-    #[must_use]
     pub fn now_ms(&self) -> i64 {
         self.now_ms
     }
 
-    #[must_use]
     pub fn scenario(&self) -> &Scenario {
         &self.scenario
     }
 
     /// Returns how the recorded traffic of the scenario was understood, if it has any.
-    #[must_use]
     pub fn trace_summary(&self) -> Option<&str> {
         self.workload.recording.as_ref().map(|recording| recording.summary.as_str())
     }
 
     /// Returns the number of requests that were not rejected by a rate limit.
-    #[must_use]
     pub fn requests(&self) -> u64 {
         self.limits.total
     }
 
     /// Returns how much of the rate limits is used.
-    #[must_use]
     pub fn usage(&self) -> Usage {
         self.limits.usage(self.now_ms)
     }
@@ -185,7 +179,6 @@ impl World {
     }
 
     /// Returns the calls since [`Self::keep_log`], oldest first.
-    #[must_use]
     pub fn log(&self) -> &[Call] {
         self.log.as_deref().unwrap_or_default()
     }

@@ -25,7 +25,6 @@ pub struct Captured {
 
 impl Captured {
     /// Returns the lines, with their control characters escaped.
-    #[must_use]
     pub fn lines(&self) -> Vec<String> {
         String::from_utf8_lossy(&self.bytes).lines().map(|line| escape(line).into_owned()).collect()
     }

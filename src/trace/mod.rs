@@ -95,7 +95,6 @@ pub fn read(input: impl Read, options: &TraceOptions) -> Result<Trace, TraceErro
 }
 
 /// Returns the median of the times between samples. `None` if there are fewer than two.
-#[must_use]
 pub fn usual_step(samples: &[Sample]) -> Option<Duration> {
     let mut steps: Vec<Duration> = samples.windows(2).map(|pair| elapsed(pair[0].at, pair[1].at)).collect();
     let middle = steps.len() / 2;

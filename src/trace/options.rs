@@ -114,7 +114,6 @@ impl TraceError {
     }
 
     /// Returns the message. `write` formats an option with a value as the user has to write it.
-    #[must_use]
     pub fn explain(&self, write: impl Fn(&str, &str) -> String) -> String {
         let choices: Vec<String> = self.choices.iter().map(|(option, value)| write(option, value)).collect();
         if choices.is_empty() { self.to_string() } else { format!("{self}. Use {}", choices.join(" or ")) }

@@ -104,7 +104,6 @@ pub struct App {
 
 impl App {
     /// Opens the overview, or the list of clusters.
-    #[must_use]
     pub fn new(state: Arc<AppState>, options: Options) -> Self {
         let settings = Settings {
             cluster: options.cluster.min(
@@ -172,7 +171,6 @@ impl App {
     }
 
     /// Returns what the current page sees.
-    #[must_use]
     pub fn context(&self) -> Context<'_> {
         self.shared.context(self.page().map_or("", |page| &page.filter))
     }
@@ -225,7 +223,6 @@ impl App {
     }
 
     /// Returns the longest time until something on the screen may change by itself.
-    #[must_use]
     pub fn redraw_after(&self) -> Duration {
         let is_counting = !self.shared.is_paused && self.shared.state.clusters.iter().any(ClusterState::is_operating);
         let interval = Duration::from_secs(if is_counting { 1 } else { 5 });

@@ -36,7 +36,6 @@ pub enum TuiExit {
 
 impl TuiExit {
     /// Returns the exit code of the process: 0, or 128 plus the number of the signal.
-    #[must_use]
     pub fn code(self) -> u8 {
         match self {
             Self::Quit => 0,

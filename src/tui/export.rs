@@ -22,12 +22,10 @@ pub struct Records {
 }
 
 impl Records {
-    #[must_use]
     pub fn new<'a>(names: impl IntoIterator<Item = &'a str>, rows: impl IntoIterator<Item = Vec<Value>>) -> Self {
         Self { names: names.into_iter().map(str::to_owned).collect(), rows: rows.into_iter().collect() }
     }
 
-    #[must_use]
     pub fn csv(&self) -> String {
         let line = |cells: Vec<String>| cells.join(",") + "\r\n";
         let names = line(self.names.iter().map(|name| quote(name)).collect());
@@ -36,7 +34,6 @@ impl Records {
     }
 
     /// Returns them as a JSON array of objects.
-    #[must_use]
     pub fn json(&self) -> String {
         let object = |row: &Vec<Value>| self.names.iter().cloned().zip(row.iter().cloned()).collect::<Map<_, _>>();
         format!("{:#}\n", self.rows.iter().map(object).collect::<Value>())

@@ -24,7 +24,6 @@ use crate::worker::{AppState, ClusterState, ConnectionState, PastMetrics};
 pub const BASE: DropletId = DropletId(1000);
 
 /// The time of every fixture: 2025-11-24 12:00:00 UTC.
-#[must_use]
 pub fn now() -> Timestamp {
     Timestamp::UNIX_EPOCH + SignedDuration::from_secs(1_763_985_600)
 }
@@ -44,13 +43,11 @@ impl Clock for FixedClock {
 }
 
 /// Options for a terminal with 256 colours, at the time of the fixtures.
-#[must_use]
 pub fn options() -> Options {
     let options = Options::detect(Theme::default(), Some(Colors::Indexed), false, |_| None);
     Options { zone: TimeZone::UTC, clock: Arc::new(FixedClock), ..options }
 }
 
-#[must_use]
 pub fn app(fixture: Fixture) -> App {
     App::new(Arc::new(fixture.build()), options())
 }
@@ -69,7 +66,6 @@ pub struct Fixture {
 impl Fixture {
     /// A healthy cluster of a base droplet and `droplets - 1` clones, with an hour of history. Autoscaling is on, and no metric
     /// has crossed a threshold.
-    #[must_use]
     pub fn new(droplets: usize) -> Self {
         let spec = spec();
         let policy = policy(droplets);
@@ -315,7 +311,6 @@ impl Fixture {
     }
 
     /// Returns the state, with or without metrics.
-    #[must_use]
     pub fn build_with(mut self, metrics: bool) -> AppState {
         let is_known = self.cluster.connection != ConnectionState::Starting
             && !matches!(self.cluster.connection, ConnectionState::Failing { kind: CloudErrorKind::InvalidToken, .. });
@@ -346,7 +341,6 @@ impl Fixture {
         self.app
     }
 
-    #[must_use]
     pub fn build(self) -> AppState {
         self.build_with(true)
     }

@@ -11,13 +11,11 @@ pub use crate::text::{fit, fit_name};
 /// Shown instead of an unknown value, which is never 0.
 pub const UNKNOWN: &str = "—";
 
-#[must_use]
 pub fn clock(at: Timestamp, zone: &TimeZone) -> String {
     at.to_zoned_datetime(zone.clone()).strftime("%H:%M:%S").to_string()
 }
 
 /// Formats the time of an event in 8 columns: today and last night with seconds, earlier with the weekday.
-#[must_use]
 pub fn clock_or_day(at: Timestamp, now: Timestamp, zone: &TimeZone) -> String {
     const RECENT_S: i64 = 12 * 3600;
     let is_recent = now.as_second() - at.as_second() < RECENT_S;
@@ -25,13 +23,11 @@ pub fn clock_or_day(at: Timestamp, now: Timestamp, zone: &TimeZone) -> String {
     at.strftime(if is_recent || at.date() == now.date() { "%H:%M:%S" } else { "%a%H:%M" }).to_string()
 }
 
-#[must_use]
 pub fn date(at: Timestamp, zone: &TimeZone) -> String {
     at.to_zoned_datetime(zone.clone()).strftime("%Y-%m-%d %H:%M:%S %Z").to_string()
 }
 
 /// Formats an age in one unit, and below a minute in steps of five seconds, so that it rarely changes.
-#[must_use]
 pub fn age(age: Duration) -> String {
     let seconds = age.as_secs();
     let rounded = match seconds {
@@ -48,13 +44,11 @@ pub fn age(age: Duration) -> String {
 }
 
 /// Formats a monthly cost. A lower bound starts with `≥`.
-#[must_use]
 pub fn monthly(cost: &Cost) -> String {
     format!("{}{}", if cost.unknown > 0 { "≥" } else { "" }, dollars(cost.monthly))
 }
 
 /// Formats an amount of a bill. A lower bound starts with `≥`.
-#[must_use]
 pub fn at_least(bill: &Bill, amount: f64) -> String {
     format!("{}{}", if bill.is_complete { "" } else { "≥" }, dollars(amount.round()))
 }

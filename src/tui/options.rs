@@ -59,7 +59,6 @@ pub struct Options {
 
 impl Options {
     /// Returns the options for a terminal with this environment. `colors` overrides the detected number of colours.
-    #[must_use]
     pub fn detect(
         theme: Theme,
         colors: Option<Colors>,

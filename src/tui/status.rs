@@ -34,21 +34,18 @@ impl Status {
         Self { symbol, text: text.into(), level }
     }
 
-    #[must_use]
     pub fn style(&self, theme: &Theme) -> Style {
         // What changes as planned is neither good nor bad.
         if self.level == Level::Info { theme.capacity } else { theme.level(self.level).1 }
     }
 
     /// Returns it as it is drawn.
-    #[must_use]
     pub fn span(&self, theme: &Theme) -> Span<'static> {
         let span = Span::styled(format!("{} {}", self.symbol, self.text), self.style(theme));
         if self.level == Level::Error { span.bold() } else { span }
     }
 
     /// Describes how a cluster is.
-    #[must_use]
     pub fn of_cluster(cluster: &ClusterState) -> Self {
         if let ConnectionState::Failing { kind, .. } = &cluster.connection {
             return Self::new(Level::Error, describe_failure(kind));
@@ -84,7 +81,6 @@ impl Status {
     }
 
     /// Describes how a droplet is.
-    #[must_use]
     pub fn of_droplet(member: &Member, cluster: &ClusterState) -> Self {
         let id = member.droplet.id;
         if let Some(operation) = cluster.running()
@@ -147,7 +143,6 @@ fn present_participle(phase: Phase, is_removed: bool) -> &'static str {
 }
 
 /// Returns the age of the displayed data if it is older than it should be.
-#[must_use]
 pub fn stale_for(cluster: &ClusterState, now: Timestamp) -> Option<Duration> {
     let age = elapsed(cluster.observation.as_ref()?.at, now);
     let is_failing = matches!(cluster.connection, ConnectionState::Failing { .. });
@@ -157,14 +152,12 @@ pub fn stale_for(cluster: &ClusterState, now: Timestamp) -> Option<Duration> {
 }
 
 /// Returns the reason why the cluster cannot be read.
-#[must_use]
 pub fn connection_problem(cluster: &ClusterState) -> Option<(Level, String)> {
     let ConnectionState::Failing { error, .. } = &cluster.connection else { return None };
     Some((Level::Error, error.clone()))
 }
 
 /// Returns the problems of a cluster, the most important first: each with its level and text.
-#[must_use]
 pub fn problems(cluster: &ClusterState) -> Vec<(Level, String)> {
     group_findings(cluster.findings.iter()).iter().map(|group| (group.level(), group.text())).collect()
 }

@@ -20,7 +20,6 @@ impl Tab {
     pub const OF_CLUSTER: [Self; 6] = [Self::Overview, Self::Live, Self::Logs, Self::Events, Self::Release, Self::Why];
     pub const ABOVE_CLUSTERS: [Self; 2] = [Self::Clusters, Self::Account];
 
-    #[must_use]
     pub fn title(self) -> &'static str {
         match self {
             Self::Overview => "Overview",
@@ -34,7 +33,6 @@ impl Tab {
         }
     }
 
-    #[must_use]
     pub fn action(self) -> KeyAction {
         match self {
             Self::Overview => KeyAction::Page("overview"),
@@ -49,7 +47,6 @@ impl Tab {
     }
 
     /// Returns the tab that a key opens.
-    #[must_use]
     pub fn of(action: KeyAction) -> Option<Self> {
         Self::OF_CLUSTER.into_iter().chain(Self::ABOVE_CLUSTERS).find(|tab| tab.action() == action)
     }

@@ -25,7 +25,6 @@ pub enum Colors {
 
 impl Colors {
     /// Parses the setting `colors`. Returns `None` for `auto`.
-    #[must_use]
     pub fn parse(setting: &str) -> Option<Self> {
         match setting {
             "none" => Some(Self::None),
@@ -36,14 +35,12 @@ impl Colors {
     }
 
     /// Detects them from the environment, and respects `NO_COLOR`.
-    #[must_use]
     pub fn detect(variable: impl Fn(&str) -> Option<String>) -> Self {
         let is_forbidden = variable("NO_COLOR").is_some_and(|value| !value.is_empty());
         if is_forbidden { Self::None } else { Self::of_terminal(variable) }
     }
 
     /// Detects them from the environment, whatever `NO_COLOR` says.
-    #[must_use]
     pub fn of_terminal(variable: impl Fn(&str) -> Option<String>) -> Self {
         const NONE: [&str; 6] = ["dumb", "vt52", "vt100", "vt102", "vt220", "wy60"];
         const INDEXED: [&str; 9] =
@@ -199,7 +196,6 @@ impl Theme {
     }
 
     /// Returns the style and the symbol of a message.
-    #[must_use]
     pub fn level(&self, level: Level) -> (&'static str, Style) {
         match level {
             Level::Info => ("·", self.label),
@@ -210,7 +206,6 @@ impl Theme {
     }
 
     /// Returns the style of a number.
-    #[must_use]
     pub fn zone(&self, zone: Zone) -> Style {
         match zone {
             Zone::Calm => self.calm,
@@ -253,7 +248,6 @@ impl MetricLimits {
     const FULL: [f64; 2] = [85.0, 95.0];
 
     /// Returns those that the policy sets. Thresholds are ignored if there are targets.
-    #[must_use]
     pub fn new(metric: Metric, policy: &Policy) -> Self {
         let target = policy.targets.get(&metric).copied();
         let threshold =
@@ -267,7 +261,6 @@ impl MetricLimits {
     }
 
     /// Returns the value beyond which the cluster scales up.
-    #[must_use]
     pub fn limit(&self) -> Option<f64> {
         self.up.or(self.target)
     }
@@ -284,7 +277,6 @@ impl MetricLimits {
     }
 
     /// Returns how close a value is to scaling up.
-    #[must_use]
     pub fn zone(&self, value: f64) -> Zone {
         match self.boundaries() {
             Some([_, busy]) if self.metric.is_busier(value, busy) => Zone::Busy,
@@ -294,7 +286,6 @@ impl MetricLimits {
     }
 
     /// Returns the value at the top of a chart that has to show `highest`.
-    #[must_use]
     pub fn top(&self, highest: f64) -> f64 {
         let limit = match self.metric.busy() {
             Busy::High => self.limit(),

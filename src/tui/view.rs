@@ -140,19 +140,16 @@ pub struct Context<'a> {
 }
 
 impl<'a> Context<'a> {
-    #[must_use]
     pub fn theme(&self) -> &'a Theme {
         &self.options.theme
     }
 
     /// Returns the live samples if an earlier moment is shown.
-    #[must_use]
     pub fn past(&self) -> Option<&'a Live> {
         self.live.filter(|live| live.timeline.is_past())
     }
 
     /// Returns a droplet of the cluster. In the past, it may have been removed since.
-    #[must_use]
     pub fn member(&self, id: DropletId) -> Option<&'a Member> {
         let removed = || Some(&*self.past()?.timeline.tracks.get(&id)?.member);
         self.cluster.observation.as_ref()?.member(id).or_else(removed)
@@ -164,13 +161,11 @@ impl<'a> Context<'a> {
     }
 
     /// Replaces the commands in a message by what works here.
-    #[must_use]
     pub fn complete(&self, message: &str) -> String {
         adapt_advice(message, self)
     }
 
     /// Starts a sentence. A name at its beginning stays as it is.
-    #[must_use]
     pub fn sentence(&self, text: &str) -> String {
         let first = text.split([' ', ',', ':']).next().unwrap_or_default();
         let is_named = self.cluster.observation.as_deref().is_some_and(|seen| {
@@ -183,13 +178,11 @@ impl<'a> Context<'a> {
     }
 
     /// Returns the flags that a command in the shell needs to reach this cluster.
-    #[must_use]
     pub fn command_flags(&self) -> String {
         cluster_flag(self.state, self.cluster) + &self.options.command_flags
     }
 
     /// Returns the first key of an action, as the screen shows it.
-    #[must_use]
     pub fn key(&self, context: KeyContext, action: KeyAction) -> String {
         self.options.keymap.key(context, action).unwrap_or_default()
     }
@@ -223,7 +216,6 @@ impl Settings {
     ];
 
     /// Returns the columns of the droplet table after the name.
-    #[must_use]
     pub fn visible_columns(&self) -> Vec<Column> {
         let [cpu, memory, disk] = [Metric::Cpu, Metric::Memory, Metric::Disk].map(Column::Metric);
         let usual = [Column::Status, cpu, memory, disk, Column::Age, Column::Price];
@@ -368,7 +360,6 @@ impl Targets {
     }
 
     /// Returns what is at this place.
-    #[must_use]
     pub fn at(&self, column: u16, row: u16) -> Option<Target> {
         let position = Position::new(column, row);
         self.0.iter().rev().find(|(area, _)| area.contains(position)).map(|(_, target)| *target)

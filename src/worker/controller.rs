@@ -34,7 +34,6 @@ pub struct Evaluation {
 
 impl Evaluation {
     /// Returns the change that the decision asks for.
-    #[must_use]
     pub fn change(&self) -> Option<Change> {
         decided_change(&self.decision)
     }
@@ -149,7 +148,6 @@ impl ClusterController {
     }
 
     /// Returns the history of the metrics and the period that it covers.
-    #[must_use]
     pub fn history(&self) -> (&Samples, Duration) {
         (self.observer.samples(), self.observer.range())
     }

@@ -128,7 +128,6 @@ pub enum EventKind {
 
 impl EventKind {
     /// How important it is.
-    #[must_use]
     pub fn level(&self) -> Level {
         match self {
             Self::Finding { level, .. } => *level,
@@ -196,7 +195,6 @@ impl EventKind {
     }
 
     /// Returns the droplet, if the event is about exactly one.
-    #[must_use]
     pub fn droplet(&self) -> Option<DropletId> {
         match self {
             Self::OperationStarted { droplet, .. }
@@ -214,7 +212,6 @@ impl EventKind {
     }
 
     /// Describes it in one line.
-    #[must_use]
     pub fn text(&self) -> String {
         let text = match self {
             Self::Autoscaling { on } => format!("Autoscaling is {}", if *on { "on" } else { "off" }),
@@ -277,13 +274,11 @@ fn describe(droplets: &[DropletId], names: &str) -> String {
 
 impl Event {
     /// How important it is.
-    #[must_use]
     pub fn level(&self) -> Level {
         self.kind.level()
     }
 
     /// Describes it in one line.
-    #[must_use]
     pub fn text(&self) -> String {
         self.kind.text()
     }
@@ -320,7 +315,6 @@ impl ClusterState {
     }
 
     /// Returns true if an event is about a problem that still exists, or about the running operation.
-    #[must_use]
     pub fn is_ongoing(&self, event: &Event) -> bool {
         match &event.kind {
             EventKind::Finding { droplet, level, .. } => {

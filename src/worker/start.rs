@@ -53,7 +53,6 @@ pub struct Setup {
 
 impl Setup {
     /// Returns the settings for these clusters, with an hour of history.
-    #[must_use]
     pub fn new(clusters: Vec<ClusterSetup>, nonces: Nonces) -> Self {
         let range = Duration::from_secs(3600);
         let (read_only, dry_run, is_demo) = (false, false, false);
@@ -137,7 +136,6 @@ impl Shared {
 }
 
 /// Starts the worker on the current runtime.
-#[must_use]
 pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
     spawn_tasks(cloud, setup)
 }

@@ -53,13 +53,11 @@ impl AppState {
     }
 
     /// Returns the reason why nothing may be changed, if there is one.
-    #[must_use]
     pub fn refusal(&self) -> Option<Refusal> {
         Refusal::from_flags(self.read_only, self.dry_run)
     }
 
     /// Returns the reason why plans are not shown, if there is one. A dry run shows them.
-    #[must_use]
     pub fn plan_refusal(&self) -> Option<Refusal> {
         self.refusal().filter(|refusal| *refusal != Refusal::DryRun)
     }
@@ -126,7 +124,6 @@ impl ClusterState {
     }
 
     /// Returns the operation of this process that is running.
-    #[must_use]
     pub fn running(&self) -> Option<&OperationState> {
         self.operation.as_deref().filter(|operation| operation.outcome.is_none())
     }
@@ -145,7 +142,6 @@ impl ClusterState {
     }
 
     /// Plans a change that a person may request now. Data from before the end of our last operation may still show its lock.
-    #[must_use]
     pub fn plan(&self, change: &Change) -> Option<Result<Plan, Refusal>> {
         self.plan_intent(&change.clone().into())
     }
@@ -192,7 +188,6 @@ impl ClusterState {
     }
 
     /// Returns true while an operation of this process is running.
-    #[must_use]
     pub fn is_operating(&self) -> bool {
         self.running().is_some()
     }
@@ -229,7 +224,6 @@ impl ConnectionState {
 }
 
 /// Returns the flag that a suggested command needs to select this cluster, after a space.
-#[must_use]
 pub fn cluster_flag(state: &AppState, cluster: &ClusterState) -> String {
     let is_needed = if cluster.group.is_some() { state.clusters.is_empty() } else { state.clusters.len() > 1 };
     if is_needed { format!(" --cluster {}", shell_words::quote(&cluster.spec.name)) } else { String::new() }
@@ -275,7 +269,6 @@ pub struct DropletDetail {
 
 impl DropletDetail {
     /// Details that were not fetched yet.
-    #[must_use]
     pub fn empty(droplet: DropletId) -> Self {
         Self { droplet, actions: Vec::new(), actions_at: None, series: Vec::new(), problems: Vec::new() }
     }
@@ -285,7 +278,6 @@ impl DropletDetail {
     }
 
     /// Returns the file systems whose size and free space are known.
-    #[must_use]
     pub fn file_systems(&self) -> Vec<FileSystem> {
         let file_system = |size: &LabelledSeries| {
             let free =

@@ -40,13 +40,11 @@ pub enum ApiUrlError {
 
 impl ApiUrl {
     /// Returns true if the API is on this machine.
-    #[must_use]
     pub fn is_loopback(&self) -> bool {
         self.loopback
     }
 
     /// Returns false for `http`, which is only allowed on this machine.
-    #[must_use]
     pub fn is_encrypted(&self) -> bool {
         self.text.starts_with("https:")
     }

@@ -34,7 +34,6 @@ pub struct ClientOptions {
 
 impl ClientOptions {
     /// Returns the default settings for this address and token.
-    #[must_use]
     pub fn new(api_url: ApiUrl, token: SecretString) -> Self {
         Self {
             api_url,

@@ -75,7 +75,6 @@ fn is_node(droplet: &Droplet) -> bool {
 
 impl Resources {
     /// Returns the groups in their order. Each droplet is listed in exactly one.
-    #[must_use]
     pub fn groups(&self) -> Vec<Group> {
         let mut tagged: BTreeMap<&String, usize> = BTreeMap::new();
         for tag in self.droplets.values().flat_map(|droplet| &droplet.tags).filter(|tag| !is_reserved_tag(tag)) {
@@ -99,7 +98,6 @@ impl Resources {
     }
 
     /// Returns the group with this ID. A deleted group has no members.
-    #[must_use]
     pub fn group(&self, id: &GroupId) -> Group {
         let listed =
             (*id != GroupId::Account).then(|| self.groups().into_iter().find(|group| group.id == *id)).flatten();
@@ -107,7 +105,6 @@ impl Resources {
     }
 
     /// Finds a group by its name or ID, or else by any tag.
-    #[must_use]
     pub fn find_group(&self, name: &str) -> Option<Group> {
         let has_id = |group: &Group| match &group.id {
             GroupId::LoadBalancer(LoadBalancerId(id)) | GroupId::Pool(id) => id == name,
@@ -197,7 +194,6 @@ impl Resources {
 
     /// Returns the command that makes a cluster of a group, unless something else scales it. Without a common purpose, only the
     /// selected droplet counts.
-    #[must_use]
     pub fn init_command(&self, group: &Group, selected: Option<DropletId>) -> Option<String> {
         if matches!(group.manager, Some(Manager::Pool(_) | Manager::Kubernetes)) {
             return None;
@@ -254,7 +250,6 @@ impl GroupId {
 
 impl Group {
     /// Says what its droplets have in common, and what scales them.
-    #[must_use]
     pub fn describe(&self) -> String {
         let kind = match &self.id {
             _ if self.balancer.as_ref().is_some_and(LoadBalancer::is_global) => Some("global load balancer".to_owned()),
@@ -274,7 +269,6 @@ impl Group {
     }
 
     /// Returns the Autoscale Pool that scales the group.
-    #[must_use]
     pub fn pool(&self) -> Option<&Pool> {
         if let Some(Manager::Pool(pool)) = &self.manager { Some(pool) } else { None }
     }

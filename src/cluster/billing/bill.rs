@@ -102,7 +102,6 @@ impl Month<'_> {
 impl Bill {
     /// Returns the bill for the month of the observation. Without an invoice, deleted droplets are missing. The load balancer
     /// is assumed to be older than the month.
-    #[must_use]
     pub fn new(observation: &Observation, spec: &ClusterSpec, invoice: Option<&[InvoiceItem]>) -> Self {
         Self::calculate(observation, spec, invoice, |_| Some(Timestamp::UNIX_EPOCH))
     }

@@ -23,7 +23,6 @@ pub struct LoadSample {
 
 impl LoadSample {
     /// The share of the expected data that a metric is calculated from.
-    #[must_use]
     pub fn share_known(&self, metric: Metric) -> f64 {
         let is_complete = self.missing == 0 || metric.scope() == Scope::LoadBalancer;
         if is_complete { 1.0 } else { self.reporting as f64 / (self.reporting + self.missing) as f64 }
@@ -41,12 +40,10 @@ pub struct Estimate {
 
 impl Estimate {
     /// A mean over all droplets.
-    #[must_use]
     pub fn exact(value: f64) -> Self {
         Self { value, margin: 0.0 }
     }
     /// Estimates the mean of `population` droplets from a random sample of their values. Returns `None` without values.
-    #[must_use]
     pub fn from_sample(values: &[f64], population: usize) -> Option<Self> {
         let count = values.len() as f64;
         let value = values.iter().sum::<f64>() / count;

@@ -151,7 +151,6 @@ impl Metric {
     pub(crate) const WATCHED: [Self; 2] = [Self::Errors, Self::Disk];
 
     /// Its name in configuration files and JSON.
-    #[must_use]
     pub fn key(self) -> &'static str {
         match self {
             Self::Load => "load",
@@ -167,13 +166,11 @@ impl Metric {
         }
     }
 
-    #[must_use]
     pub fn from_key(key: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|metric| metric.key() == key)
     }
 
     /// Its title, at most 13 columns wide unless it is a user's metric.
-    #[must_use]
     pub fn title(self) -> &'static str {
         match self {
             Self::Load => "Load per vCPU",
@@ -190,7 +187,6 @@ impl Metric {
     }
 
     /// Its title in tables, at most 5 columns wide.
-    #[must_use]
     pub fn short_title(self) -> &'static str {
         match self {
             Self::Load => "LOAD",
@@ -207,7 +203,6 @@ impl Metric {
     }
 
     /// Describes it in a few words.
-    #[must_use]
     pub fn describe(self) -> &'static str {
         match self {
             Self::Load => "1-minute load average, divided by the droplet's vCPUs",
@@ -227,7 +222,6 @@ impl Metric {
         }
     }
 
-    #[must_use]
     pub fn unit(self) -> Unit {
         match self {
             Self::Load | Self::Own(_) => Unit::Plain,
@@ -240,13 +234,11 @@ impl Metric {
     }
 
     /// The direction in which it grows when the cluster is busy.
-    #[must_use]
     pub fn busy(self) -> Busy {
         if self == Self::FreeMemory { Busy::Low } else { Busy::High }
     }
 
     /// The place where it is measured.
-    #[must_use]
     pub fn scope(self) -> Scope {
         match self.source() {
             Source::Droplet(_) => Scope::Droplet,
@@ -256,7 +248,6 @@ impl Metric {
     }
 
     /// The series that it is calculated from.
-    #[must_use]
     pub fn source(self) -> Source {
         match self {
             Self::Load => Source::Droplet(&[DropletSeries::Load1]),
@@ -274,7 +265,6 @@ impl Metric {
     }
 
     /// The effect of removing a droplet.
-    #[must_use]
     pub fn projection(self) -> Projection {
         match self {
             Self::FreeMemory => Projection::Remaining,
@@ -284,7 +274,6 @@ impl Metric {
         }
     }
 
-    #[must_use]
     pub fn threshold_range(self) -> (f64, f64) {
         match self {
             Self::Load => (0.01, 200.0),
@@ -297,7 +286,6 @@ impl Metric {
     }
 
     /// Returns true if `value` is busier than `threshold`.
-    #[must_use]
     pub fn is_busier(self, value: f64, threshold: f64) -> bool {
         match self.busy() {
             Busy::High => value > threshold,
@@ -306,7 +294,6 @@ impl Metric {
     }
 
     /// Returns true if `value` is calmer than `threshold`.
-    #[must_use]
     pub fn is_calmer(self, value: f64, threshold: f64) -> bool {
         match self.busy() {
             Busy::High => value < threshold,
@@ -315,7 +302,6 @@ impl Metric {
     }
 
     /// A value with its unit, at most 10 columns: `0.42`, `37%`, `812 MB`, `2.4 Mbps`.
-    #[must_use]
     pub fn format(self, value: f64) -> String {
         match self {
             Self::Errors if value < 9.95 => format!("{value:.1}%"),
@@ -325,14 +311,12 @@ impl Metric {
     }
 
     /// Formats a mean with its margin of error, if it has one: `41% ± 2%`.
-    #[must_use]
     pub fn format_mean(self, value: f64, margin: f64) -> String {
         let value = self.format(value);
         if margin > 0.0 { format!("{value} ± {}", self.format_finer(margin, 1)) } else { value }
     }
 
     /// Formats a value without its unit.
-    #[must_use]
     pub fn format_number(self, value: f64) -> String {
         match self {
             // The user's numbers can have any size.
@@ -346,7 +330,6 @@ impl Metric {
     }
 
     /// Formats a value with more decimals than usual, to tell it from a threshold close to it.
-    #[must_use]
     pub fn format_finer(self, value: f64, more: usize) -> String {
         let unit = self.unit();
         unit.with_unit(unit.format_finer(value, more))
@@ -354,7 +337,6 @@ impl Metric {
 }
 
 impl Unit {
-    #[must_use]
     pub fn format(self, value: f64) -> String {
         self.with_unit(self.format_number(value))
     }
@@ -372,7 +354,6 @@ impl Unit {
     }
 
     /// Formats a value without the unit.
-    #[must_use]
     pub fn format_number(self, value: f64) -> String {
         self.format_finer(value, 0)
     }

@@ -54,7 +54,6 @@ impl fmt::Display for Symptom {
 
 impl Outliers {
     /// Compares the droplets at this time.
-    #[must_use]
     pub fn new(members: &[Member], at: Timestamp, stale_after: Duration) -> Self {
         Self::find_all(members, at, stale_after, &|member| member.droplet.created_at)
     }
@@ -84,13 +83,11 @@ impl Outliers {
     }
 
     /// Returns why this droplet stands out, if it does.
-    #[must_use]
     pub fn find(&self, member: &Member) -> Option<Oddity> {
         self.0.get(&member.droplet.id).copied()
     }
 
     /// Returns the worst that is known about a droplet.
-    #[must_use]
     pub fn symptom(&self, member: &Member) -> Option<Symptom> {
         match member.health {
             _ if member.is_unfinished() => None,
@@ -101,7 +98,6 @@ impl Outliers {
     }
 
     /// Sorts droplets by their symptoms. Those without any keep their order, so that a choice of them rarely changes.
-    #[must_use]
     pub fn sickest_first<'a>(&self, members: &'a [Member]) -> Vec<&'a Member> {
         let mut members: Vec<&Member> = members.iter().collect();
         members.stable_sort_by_key(|member| self.rank(member));
@@ -120,7 +116,6 @@ impl Outliers {
     }
 
     /// Returns true if no droplet stands out.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -156,7 +151,6 @@ impl Usual {
 
 impl Oddity {
     /// Describes it in a few words.
-    #[must_use]
     pub fn text(self) -> String {
         match self {
             Self::Silent(Some(time)) => format!("no metrics for {}", format_duration(time)),

@@ -33,7 +33,6 @@ pub struct Series {
 
 impl Series {
     /// Creates a series from samples in any order. Values that are not finite are left out.
-    #[must_use]
     pub fn new(samples: impl IntoIterator<Item = Sample>) -> Self {
         let mut series = Self::default();
         series.merge(samples);
@@ -41,18 +40,15 @@ impl Series {
     }
 
     /// The samples, oldest first.
-    #[must_use]
     pub fn samples(&self) -> &[Sample] {
         &self.samples
     }
 
     /// Returns true if there are no samples.
-    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.samples.is_empty()
     }
 
-    #[must_use]
     pub fn last(&self) -> Option<Sample> {
         self.samples.last().copied()
     }
@@ -92,18 +88,15 @@ impl Series {
     }
 
     /// Returns the value at this time.
-    #[must_use]
     pub fn at(&self, at: Timestamp) -> Option<f64> {
         self.samples.binary_search_by_key(&at, |s| s.at).ok().map(|i| self.samples[i].value)
     }
 
-    #[must_use]
     pub fn after(&self, since: Timestamp) -> &[Sample] {
         &self.samples[self.samples.partition_point(|s| s.at <= since)..]
     }
 
     /// Returns the mean of the last samples: those after `since` that are less than `window` older than the newest.
-    #[must_use]
     pub fn recent_mean(&self, since: Timestamp, window: Duration) -> Option<Reading> {
         let at = self.after(since).last()?.at;
         let recent = self.after(since).iter().rev().take_while(|s| elapsed(s.at, at) < window);

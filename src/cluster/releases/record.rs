@@ -112,7 +112,6 @@ impl ReleaseRecord {
     }
 
     /// Parses a tag that belongs to this clone prefix.
-    #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
         if let TagValue::ReleaseRecord(record) = Tag::of(prefix, tag)?.value { Some(record) } else { None }
     }

@@ -20,7 +20,6 @@ pub struct Version {
 
 impl Version {
     /// Returns true if a droplet has this version, and `None` if its image is unknown.
-    #[must_use]
     pub fn is_of(&self, droplet: &Droplet, spec: &ClusterSpec) -> Option<bool> {
         let slug = &droplet.size.slug;
         let is_same_size = *slug == self.size || spec.clone.fallback_sizes.contains(slug);
@@ -67,7 +66,6 @@ pub struct Release {
 
 impl Release {
     /// Parses a tag that belongs to this clone prefix.
-    #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
         if let TagValue::Release(release) = Tag::of(prefix, tag)?.value { Some(release) } else { None }
     }
@@ -86,7 +84,6 @@ impl Release {
         Some(Self { number, state, in_use, other, has_extra })
     }
 
-    #[must_use]
     pub fn tag(&self, prefix: &str) -> String {
         let Self { number, state, in_use, other, has_extra } = self;
         let word = ReleaseState::ALL.into_iter().find(|(known, _)| known == state).map_or("", |(_, word)| word);
@@ -129,13 +126,11 @@ pub(crate) fn renewing_tag(prefix: &str, number: u32, at: Timestamp) -> String {
 }
 
 /// The tag of a running release that earlier versions of dropscale continue, too.
-#[must_use]
 pub fn releasing_tag(prefix: &str, number: u32, at: Timestamp) -> String {
     format!("dropscale:releasing:{prefix}:{number}:{}", at.as_second())
 }
 
 /// Parses the tag of a running release, in any of its forms.
-#[must_use]
 pub fn parse_releasing(prefix: &str, tag: &str) -> Option<(u32, Timestamp)> {
     if let TagValue::Releasing(number, at) = Tag::of(prefix, tag)?.value { Some((number, at)) } else { None }
 }
@@ -146,12 +141,10 @@ pub(crate) fn running_from_fields(fields: &str) -> Option<(u32, Timestamp)> {
 }
 
 /// The tag of a clone that takes the place of this droplet.
-#[must_use]
 pub fn replaces_tag(droplet: DropletId, at: Timestamp) -> String {
     format!("dropscale-replaces:{droplet}:{}", at.as_second())
 }
 
-#[must_use]
 pub fn parse_replaces(tag: &str) -> Option<(DropletId, Timestamp)> {
     if let TagValue::Replaces(droplet, at) = Tag::parse(tag)?.value { Some((droplet, at)) } else { None }
 }

@@ -12,26 +12,22 @@ impl Observation {
     }
 
     /// Returns true for a new droplet of a release until its predecessor starts to leave. Until then, both count as one droplet.
-    #[must_use]
     pub fn is_extra(&self, member: &Member) -> bool {
         member.replaces.and_then(|id| self.member(id)).is_some_and(|old| !old.is_draining())
     }
 
     /// How many droplets a release may add to the maximum.
-    #[must_use]
     pub fn extra_places(&self) -> usize {
         usize::from(self.releasing.is_some() && self.release.as_ref().is_some_and(|release| release.has_extra))
     }
 
     /// Returns true if a release has replaced the version of this clone.
-    #[must_use]
     pub fn is_outdated(&self, member: &Member, spec: &ClusterSpec) -> bool {
         let in_use = self.release.as_ref().map(|release| &release.in_use);
         member.role == Role::Clone && in_use.is_some_and(|version| version.is_of(&member.droplet, spec) == Some(false))
     }
 
     /// Returns the name of an image, or its id.
-    #[must_use]
     pub fn image_name(&self, id: u64) -> String {
         let mut of_members = self.members.iter().filter_map(|member| member.droplet.image.as_ref());
         let image = self.image(id).or_else(|| of_members.find(|image| image.id == id));
@@ -48,7 +44,6 @@ impl Observation {
     }
 
     /// The size of new clones, unless it is that of the base droplet.
-    #[must_use]
     pub fn clone_size<'a>(&'a self, spec: &'a ClusterSpec) -> Option<&'a String> {
         self.release.as_ref().map(|release| &release.in_use.size).or(spec.clone.size.as_ref())
     }

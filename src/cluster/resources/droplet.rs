@@ -63,13 +63,11 @@ pub struct Size {
 
 impl Size {
     /// The memory in MB of 10^6 bytes, the unit of the memory metrics and thresholds.
-    #[must_use]
     pub fn memory_mb(&self) -> f64 {
         self.memory_mib as f64 * 1.048_576
     }
 
     /// The memory that an idle droplet has available, in MB. Busier droplets have less.
-    #[must_use]
     pub fn idle_free_memory_mb(&self) -> f64 {
         self.memory_mb() * IDLE_FREE_MEMORY
     }
@@ -144,7 +142,6 @@ pub enum Role {
 
 impl Role {
     /// Its name, human-readable.
-    #[must_use]
     pub fn word(self) -> &'static str {
         match self {
             Self::Base => "base",
@@ -158,7 +155,6 @@ impl Role {
 impl Droplet {
     /// An active droplet of a cluster tagged `web`, for tests.
     #[doc(hidden)]
-    #[must_use]
     pub fn example(id: u64, name: &str) -> Self {
         Self {
             id: DropletId(id),
@@ -188,32 +184,27 @@ impl Droplet {
 impl Droplet {
     /// Returns true if it has this tag. The API keeps the upper and lower case that a tag was first created with, so the
     /// spelling can differ.
-    #[must_use]
     pub fn has_tag(&self, tag: &str) -> bool {
         self.tags.iter().any(|t| t.eq_ignore_ascii_case(tag))
     }
 
     /// Returns its first public IPv4 address, or any other public one.
-    #[must_use]
     pub fn public_ip(&self) -> Option<&str> {
         let public = || self.addresses.iter().filter(|address| address.public);
         public().find(|address| address.ip.contains('.')).or_else(|| public().next()).map(|address| address.ip.as_str())
     }
 
     /// Returns true if it can only be reached from its VPC. That is unknown for a droplet without any address.
-    #[must_use]
     pub fn is_private(&self) -> bool {
         !self.addresses.is_empty() && !self.addresses.iter().any(|address| address.public)
     }
 
     /// Returns true if it can be reached over IPv6.
-    #[must_use]
     pub fn has_ipv6(&self) -> bool {
         self.addresses.iter().any(|address| address.public && address.ip.contains(':'))
     }
 
     /// Returns the command that runs another one on this droplet.
-    #[must_use]
     pub fn ssh_command(&self, command: &str) -> String {
         format!("ssh root@{} '{command}'", self.public_ip().unwrap_or(&self.name))
     }
@@ -226,26 +217,22 @@ impl Droplet {
     pub(crate) const INSTALL_AGENT: &str = "curl -sSL https://repos.insights.digitalocean.com/install.sh | sudo bash";
 
     /// Returns the command that installs DigitalOcean's metrics agent.
-    #[must_use]
     pub fn install_agent_command(&self) -> String {
         self.ssh_command(Self::INSTALL_AGENT)
     }
 
     /// The operation that is adding it.
-    #[must_use]
     pub fn pending(&self) -> Option<OperationTag> {
         OperationTag::parse_pending(self.pending_tag()?)
     }
 
     /// The tag of the operation that is adding it. One that was left to DigitalOcean may still have its first tag.
-    #[must_use]
     pub fn pending_tag(&self) -> Option<&String> {
         let left = self.tags.iter().find(|tag| OperationTag::parse_adding(tag).is_some());
         left.or_else(|| self.tags.iter().find(|tag| OperationTag::parse_pending(tag).is_some()))
     }
 
     /// The operation that is removing it.
-    #[must_use]
     pub fn draining(&self) -> Option<OperationTag> {
         self.tags.iter().find_map(|tag| OperationTag::parse_draining(tag))
     }
@@ -255,19 +242,16 @@ impl Droplet {
     }
 
     /// Returns true if it must never be removed: it is tagged `dropscale:protect`, or named in the configuration.
-    #[must_use]
     pub fn is_protected(&self, spec: &ClusterSpec) -> bool {
         self.has_tag(PROTECT_TAG) || spec.protect.iter().any(|p| *p == self.name || *p == self.id.to_string())
     }
 
     /// Returns true if dropscale created it for this cluster, or adopted it.
-    #[must_use]
     pub fn is_owned(&self, spec: &ClusterSpec) -> bool {
         self.has_tag(&spec.ownership_tag())
     }
 
     /// Its role in the cluster with this base droplet.
-    #[must_use]
     pub fn role(&self, spec: &ClusterSpec, base: Option<DropletId>) -> Role {
         if base == Some(self.id) || spec.is_base(self) {
             Role::Base

@@ -18,14 +18,12 @@ pub struct Firewall {
 
 impl Firewall {
     /// Returns true if it protects this droplet.
-    #[must_use]
     pub fn covers(&self, droplet: &Droplet) -> bool {
         self.droplets.contains(&droplet.id) || self.tags.iter().any(|tag| droplet.has_tag(tag))
     }
 
     /// Returns true if it protects every clone until the clone is deleted. Clones leave some load balancers by losing the tag that the
     /// load balancer selects.
-    #[must_use]
     pub fn covers_clones(&self, spec: &ClusterSpec, balancer: Option<&LoadBalancer>) -> bool {
         let is_lost = |tag: &String| balancer.is_some_and(|balancer| balancer.selects(tag));
         let tags = spec.clone.extra_tags.iter().chain([&spec.tag]).filter(|tag| !is_lost(tag)).cloned();

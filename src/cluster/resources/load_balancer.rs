@@ -43,7 +43,6 @@ pub struct HealthCheck {
 
 impl HealthCheck {
     /// Returns the checked address on a droplet, such as `http://localhost:80/`.
-    #[must_use]
     pub fn url(&self, host: &str) -> String {
         let path = if self.protocol == "tcp" { "" } else { &self.path };
         format!("{}://{host}:{}{path}", self.protocol, self.port)
@@ -94,7 +93,6 @@ pub struct LoadBalancer {
 impl LoadBalancer {
     /// An active load balancer without droplets, for tests.
     #[doc(hidden)]
-    #[must_use]
     pub fn example(membership: Membership) -> Self {
         Self {
             id: LoadBalancerId("lb-1".to_owned()),
@@ -114,7 +112,6 @@ impl LoadBalancer {
     }
 
     /// Returns the command that makes its health check on a droplet.
-    #[must_use]
     pub fn health_check_command(&self, droplet: &Droplet) -> String {
         let check = self.health_check.as_ref();
         let url = check.map_or_else(|| "http://localhost/".to_owned(), |check| check.url("localhost"));
@@ -127,19 +124,16 @@ impl LoadBalancer {
     }
 
     /// Returns true if it lists this droplet.
-    #[must_use]
     pub fn has(&self, id: DropletId) -> bool {
         self.members.contains(&id)
     }
 
     /// Returns true if it selects droplets by this tag.
-    #[must_use]
     pub fn selects(&self, tag: &str) -> bool {
         matches!(&self.membership, Membership::ByTag(by) if by.eq_ignore_ascii_case(tag))
     }
 
     /// Returns true if it sends requests to this droplet. A droplet's own tags are newer than the list of ids.
-    #[must_use]
     pub fn sends_to(&self, droplet: &Droplet) -> bool {
         match &self.membership {
             Membership::ById => self.has(droplet.id),

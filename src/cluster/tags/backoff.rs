@@ -35,7 +35,6 @@ impl FailureClass {
         [Self::Boot, Self::Health, Self::Attach, Self::Limit, Self::Refused, Self::Changed, Self::Api];
 
     /// Its name in the backoff tag.
-    #[must_use]
     pub fn word(self) -> &'static str {
         match self {
             Self::Boot => "boot",
@@ -49,7 +48,6 @@ impl FailureClass {
     }
 
     /// Describes it in a few words.
-    #[must_use]
     pub fn describe(self) -> &'static str {
         match self {
             Self::Boot => "the new clone failed to boot or to be prepared",
@@ -63,7 +61,6 @@ impl FailureClass {
     }
 
     /// Says what failed, how often in a row, and when the next attempt follows.
-    #[must_use]
     pub fn next_try(self, failures: u32, when: &str) -> String {
         format!("{}, {} in a row: next try {when}", self.describe(), plural(failures as usize, "failure"))
     }
@@ -82,7 +79,6 @@ pub struct Backoff {
 
 impl Backoff {
     /// The backoff after this many failures in a row, the last of them now. It doubles with each failure.
-    #[must_use]
     pub fn after(class: FailureClass, failures: u32, now: Timestamp, timing: &Timing) -> Self {
         let factor = 2_u32.saturating_pow(failures.saturating_sub(1).min(16));
         let wait = timing.backoff.saturating_mul(factor).min(timing.backoff_max);
@@ -90,7 +86,6 @@ impl Backoff {
     }
 
     /// Parses a tag that belongs to this clone prefix. Ignores what other versions append.
-    #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
         let tag = Tag::parse(tag)?;
         match tag.value {
@@ -109,19 +104,16 @@ impl Backoff {
         Some(Self { until, failures, class })
     }
 
-    #[must_use]
     pub fn tag(&self, prefix: &str) -> String {
         format!("dropscale:backoff:{prefix}:{}:{}:{}", self.until.as_second(), self.failures, self.class.word())
     }
 
     /// Returns true if it ends later than the longest backoff can, give or take the difference of two clocks. Version `2f7c62e`
     /// waited for up to an hour.
-    #[must_use]
     pub fn ends_too_late(&self, now: Timestamp, longest: Duration) -> bool {
         elapsed(now, self.until) > longest.max(Duration::from_secs(3600)) + Duration::from_secs(60)
     }
 
-    #[must_use]
     pub fn remaining(&self, now: Timestamp) -> Option<Duration> {
         Some(elapsed(now, self.until)).filter(|left| !left.is_zero())
     }

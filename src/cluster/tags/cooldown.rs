@@ -16,24 +16,20 @@ pub struct Marker {
 
 impl Marker {
     /// Parses a tag that belongs to this clone prefix.
-    #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
         if let TagValue::Marker(marker) = Tag::of(prefix, tag)?.value { Some(marker) } else { None }
     }
 
-    #[must_use]
     pub fn tag(self, prefix: &str) -> String {
         format!("scaling-{prefix}-{}", self.at.as_second())
     }
 
     /// Returns true if it is dated in the future by more than clocks may differ. Such a marker is ignored.
-    #[must_use]
     pub fn is_in_future(self, now: Timestamp) -> bool {
         elapsed(now, self.at) > Duration::from_secs(60)
     }
 
     /// The rest of the cooldown, or `None` if it is over.
-    #[must_use]
     pub fn remaining(self, now: Timestamp, interval: Duration) -> Option<Duration> {
         if self.is_in_future(now) {
             return None;
@@ -52,12 +48,10 @@ impl Pause {
     pub(crate) const LONGEST: Duration = Duration::from_secs(30 * 86_400);
 
     /// Parses a tag that belongs to this clone prefix.
-    #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
         if let TagValue::Pause(pause) = Tag::of(prefix, tag)?.value { Some(pause) } else { None }
     }
 
-    #[must_use]
     pub fn tag(self, prefix: &str) -> String {
         format!("dropscale:pause:{prefix}:{}", self.until.as_second())
     }

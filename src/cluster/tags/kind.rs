@@ -120,7 +120,6 @@ impl TagKind {
 }
 
 /// Returns the tables of `docs/tags.md`.
-#[must_use]
 pub fn tags_markdown() -> String {
     let mut text = String::new();
     for (title, kinds) in SECTIONS {

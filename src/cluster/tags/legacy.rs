@@ -5,7 +5,6 @@ use super::operation::binding_value;
 use crate::cluster::{ClusterSpec, Droplet, Nonce, OperationTag, TagValue, clone_number, owning_cluster};
 
 /// The tag of a clone that has lost the cluster's tag, and with it its place behind the load balancer, and is being removed.
-#[must_use]
 pub fn leaving_tag(cluster_tag: &str) -> String {
     format!("dropscale:leaving:{cluster_tag}")
 }
@@ -17,14 +16,12 @@ fn is_in_operation(droplet: &Droplet) -> bool {
 }
 
 /// Returns true if the droplet may have tags that only version `2f7c62e` writes.
-#[must_use]
 pub fn is_marked(droplet: &Droplet) -> bool {
     is_in_operation(droplet) || droplet.tags.iter().any(|tag| matches!(binding_value(tag), Some(TagValue::Leaving)))
 }
 
 /// Returns the tags that a clone lacks because an operation of version `2f7c62e` is unfinished. With them, it looks as if a later
 /// release had worked on it. Empty for all other droplets.
-#[must_use]
 pub fn missing_tags(droplet: &Droplet, spec: &ClusterSpec) -> Vec<String> {
     let is_in_cluster = droplet.has_tag(&spec.tag);
     let is_leaving = !is_in_cluster && droplet.has_tag(&leaving_tag(&spec.tag));

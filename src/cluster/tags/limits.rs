@@ -36,13 +36,11 @@ impl TemporaryLimits {
     }
 
     /// Returns true if limits that are set now may end then.
-    #[must_use]
     pub fn allows(now: Timestamp, until: Timestamp) -> bool {
         until > now && elapsed(now, until) <= Duration::from_secs(90 * 86_400)
     }
 
     /// Parses a tag that belongs to this clone prefix.
-    #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
         if let TagValue::Limits(limits) = Tag::of(prefix, tag)?.value { Some(limits) } else { None }
     }
@@ -56,14 +54,12 @@ impl TemporaryLimits {
     }
 
     /// Parses the tags that belong to this clone prefix. The last limits count.
-    #[must_use]
     pub fn parse_all<'a>(prefix: &str, tags: impl IntoIterator<Item = &'a String>) -> Vec<Self> {
         let mut limits: Vec<Self> = tags.into_iter().filter_map(|tag| Self::parse(prefix, tag)).collect();
         limits.stable_sort();
         limits
     }
 
-    #[must_use]
     pub fn tag(&self, prefix: &str) -> String {
         let Self { at, until, min, max } = *self;
         let [min, max] = [min, max].map(|count| if count == Self::OPEN { String::new() } else { count.to_string() });

@@ -25,7 +25,6 @@ pub struct Lock {
 
 impl Lock {
     /// A lock of an unknown machine.
-    #[must_use]
     pub fn new(at: Timestamp, nonce: Nonce) -> Self {
         Self { at, nonce, host: None, suffix: String::new() }
     }
@@ -50,7 +49,6 @@ impl Lock {
     pub const LEASE: Duration = Duration::from_secs(300);
 
     /// Parses a tag that belongs to this clone prefix.
-    #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
         if let TagValue::Lock(lock) = Tag::of(prefix, tag)?.value { Some(lock) } else { None }
     }
@@ -67,13 +65,11 @@ impl Lock {
         Some(Self { at: parse_unix_seconds(at)?, nonce: Nonce::parse(nonce)?, host, suffix: suffix.to_owned() })
     }
 
-    #[must_use]
     pub fn tag(&self, prefix: &str) -> String {
         format!("dropscale:claim:{prefix}:{}:{}{}", self.at.as_second(), self.nonce, self.suffix)
     }
 
     /// Returns true if it has expired, or is dated in the future by more than clocks may differ.
-    #[must_use]
     pub fn is_expired(&self, now: Timestamp) -> bool {
         elapsed(self.at, now) > Self::LEASE || elapsed(now, self.at) > Duration::from_secs(60)
     }

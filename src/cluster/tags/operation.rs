@@ -22,13 +22,11 @@ impl Nonce {
     /// The length of an operation's nonce. Those of its clones are longer.
     pub(super) const DIGITS: usize = 16;
 
-    #[must_use]
     pub fn new(number: u64) -> Self {
         Self(format!("{number:016x}"))
     }
 
     /// Returns true if it is the nonce of an operation, and not that of one of its clones.
-    #[must_use]
     pub fn is_of_operation(&self) -> bool {
         self.0.len() == Self::DIGITS
     }
@@ -66,7 +64,6 @@ impl OperationTag {
     }
 
     /// Parses the tag of a clone that is being added.
-    #[must_use]
     pub fn parse_pending(tag: &str) -> Option<Self> {
         match binding_value(tag)? {
             TagValue::Pending(operation) | TagValue::Adding(operation) => Some(operation),
@@ -75,13 +72,11 @@ impl OperationTag {
     }
 
     /// Parses the tag of a clone whose creation takes longer than an operation waits.
-    #[must_use]
     pub fn parse_adding(tag: &str) -> Option<Self> {
         if let TagValue::Adding(operation) = binding_value(tag)? { Some(operation) } else { None }
     }
 
     /// Parses the tag of a clone that is being removed.
-    #[must_use]
     pub fn parse_draining(tag: &str) -> Option<Self> {
         if let TagValue::Draining(operation) = binding_value(tag)? { Some(operation) } else { None }
     }
@@ -115,7 +110,6 @@ impl OperationTag {
     }
 
     /// Returns true for the tag of a clone that is being added or removed.
-    #[must_use]
     pub fn is_unfinished(tag: &str) -> bool {
         use TagValue::{Adding, Draining, Finishing, Pending};
         matches!(binding_value(tag), Some(Pending(_) | Adding(_) | Draining(_) | Finishing(_)))
@@ -127,20 +121,17 @@ impl OperationTag {
     }
 
     /// The tag of a clone that is being added.
-    #[must_use]
     pub fn pending(&self) -> String {
         format!("dropscale:pending:{}:{}", self.at.as_second(), self.nonce)
     }
 
     /// The tag of a clone whose creation takes longer than an operation waits. Version `2f7c62e` would remove such a clone unless it
     /// is protected, and `b6bcf51` does nothing while it sees this tag.
-    #[must_use]
     pub fn adding(&self) -> String {
         format!("dropscale:adding:{}:{}", self.at.as_second(), self.nonce)
     }
 
     /// The tag of a clone that is being removed.
-    #[must_use]
     pub fn draining(&self) -> String {
         format!("dropscale:draining:{}:{}", self.at.as_second(), self.nonce)
     }

@@ -30,14 +30,12 @@ impl Presence {
     pub const EXPIRY: Duration = Duration::from_secs(45 * 60);
 
     /// The presence of the machine with this name.
-    #[must_use]
     pub fn new(at: Timestamp, is_on: bool, (min, max): (usize, usize), host: &str) -> Self {
         let at = Timestamp::from_second(at.as_second()).unwrap_or(at);
         Self { at, is_on, min, max, host: host_label(host) }
     }
 
     /// Parses a tag that belongs to this clone prefix.
-    #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
         if let TagValue::Presence(presence) = Tag::of(prefix, tag)?.value { Some(presence) } else { None }
     }
@@ -55,7 +53,6 @@ impl Presence {
         parts.next().is_none().then_some(Self { at, is_on, min, max, host })
     }
 
-    #[must_use]
     pub fn tag(&self, prefix: &str) -> String {
         let Self { at, is_on, min, max, host } = self;
         let state = if *is_on { "on" } else { "off" };
@@ -63,13 +60,11 @@ impl Presence {
     }
 
     /// Returns true if the machine scales the cluster.
-    #[must_use]
     pub fn is_alive(&self, now: Timestamp) -> bool {
         self.is_on && elapsed(self.at, now) < Self::EXPIRY
     }
 
     /// Returns true if this needs no new tag: another one says the same, and was written recently.
-    #[must_use]
     pub fn is_covered_by(&self, other: &Self) -> bool {
         let is_recent = elapsed(other.at, self.at) < Self::INTERVAL;
         (is_recent || !self.is_on) && Self { at: other.at, ..self.clone() } == *other

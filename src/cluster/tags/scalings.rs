@@ -54,7 +54,6 @@ const WORDS: [(&str, &str); 9] = [
 
 impl RecordedReason {
     /// A reason in one of the known words.
-    #[must_use]
     pub fn word(word: &str) -> Self {
         debug_assert!(WORDS.iter().any(|(known, _)| *known == word), "{word}");
         Self::Word(word.to_owned())
@@ -116,13 +115,11 @@ impl Serialize for RecordedReason {
 
 impl ScalingRecord {
     /// An entry of the machine with this name.
-    #[must_use]
     pub fn new(at: Timestamp, (from, to): (usize, usize), reason: RecordedReason, host: &str) -> Self {
         Self { at, from, to, reason, host: host_label(host) }
     }
 
     /// Parses a tag that belongs to this clone prefix.
-    #[must_use]
     pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
         if let TagValue::ScalingRecord(record) = Tag::of(prefix, tag)?.value { Some(record) } else { None }
     }
@@ -136,21 +133,18 @@ impl ScalingRecord {
     }
 
     /// Parses all tags that belong to this clone prefix, the newest entry last.
-    #[must_use]
     pub fn parse_all<'a>(prefix: &str, tags: impl IntoIterator<Item = &'a str>) -> Vec<Self> {
         let mut entries: Vec<Self> = tags.into_iter().filter_map(|tag| Self::parse(prefix, tag)).collect();
         entries.stable_sort_by_key(|entry| entry.at);
         entries
     }
 
-    #[must_use]
     pub fn tag(&self, prefix: &str) -> String {
         let Self { at, from, to, reason, host } = self;
         format!("dropscale-log:{prefix}:{}:{from}:{to}:{}:{host}", at.as_second(), reason.code())
     }
 
     /// Returns the entries that are no longer needed. The newest one comes last.
-    #[must_use]
     pub fn expired(entries: &[Self], now: Timestamp) -> &[Self] {
         let old = entries.partition_point(|entry| elapsed(entry.at, now) > KEPT_FOR);
         &entries[..old.max(entries.len().saturating_sub(MAX_ENTRIES))]

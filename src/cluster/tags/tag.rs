@@ -136,7 +136,6 @@ impl ClusterSpec {
     }
 
     /// Returns true for the tags that only a base droplet gets.
-    #[must_use]
     pub fn is_base_tag(&self, tag: &str) -> bool {
         Tag::of(&self.clone_prefix, tag).is_some_and(|tag| tag.kind.shows(Sign::Base))
     }
@@ -159,31 +158,26 @@ impl ClusterSpec {
 }
 
 /// Returns true for the tags in which dropscale and `scale.go` store their state. Users must not choose them for a cluster.
-#[must_use]
 pub fn is_reserved_tag(tag: &str) -> bool {
     tag.starts_with(BINDING) || TagKind::of(tag).is_some()
 }
 
 /// Returns true if a later version may have written this tag, because this one cannot read it.
-#[must_use]
 pub fn is_unknown_tag(tag: &str) -> bool {
     tag.starts_with(BINDING) && Tag::parse(tag).is_none()
 }
 
 /// The tag of the clones that dropscale created for a cluster. It is set in the create request and never removed.
-#[must_use]
 pub fn ownership_tag(cluster_tag: &str, clone_prefix: &str) -> String {
     format!("dropscale:clone:{cluster_tag}:{clone_prefix}")
 }
 
 /// Returns the tag of the cluster to which a droplet with this ownership tag belongs.
-#[must_use]
 pub fn owning_cluster(tag: &str) -> Option<&str> {
     if let TagValue::Ownership { cluster, .. } = Tag::parse(tag)?.value { Some(cluster) } else { None }
 }
 
 /// The tag of a droplet that `init` has powered off and must power on again.
-#[must_use]
 pub fn power_on_tag(droplet: DropletId) -> String {
     format!("dropscale:power-on:{droplet}")
 }

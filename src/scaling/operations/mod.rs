@@ -78,7 +78,6 @@ impl OperationKind {
         Self::ROLL,
     ];
 
-    #[must_use]
     pub fn find(key: &str) -> Option<&'static Self> {
         Self::ALL.into_iter().find(|kind| kind.key == key)
     }
@@ -86,7 +85,6 @@ impl OperationKind {
 
 impl Change {
     /// The kind of operation that makes it.
-    #[must_use]
     pub fn kind(&self) -> &'static OperationKind {
         match self {
             Self::Up(_) => OperationKind::UP,
@@ -128,7 +126,6 @@ impl Change {
     }
 
     /// The droplet that it is about, if exactly one was named.
-    #[must_use]
     pub fn droplet(&self) -> Option<DropletId> {
         match self {
             Self::Down(Selection::Droplets(ids)) if ids.len() == 1 => ids.first().copied(),
@@ -140,7 +137,6 @@ impl Change {
 
 /// Returns the change after which this many droplets serve, or `None` if they do already. Clones that do not serve are
 /// removed before any other. Those of unfinished operations may serve soon or not, and must not cause one change too many.
-#[must_use]
 pub fn change_to_count(observation: &Observation, spec: &ClusterSpec, wanted: usize) -> Option<Change> {
     // If most droplets fail the health check, the check itself may be wrong.
     let is_check_wrong = observation.mass_failure().is_some();

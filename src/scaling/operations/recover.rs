@@ -43,14 +43,12 @@ impl OperationKind {
 }
 
 /// Returns the clones with an unfinished operation, or none while a controller works on the cluster.
-#[must_use]
 pub fn unfinished_clones(observation: &Observation) -> Vec<DropletId> {
     let is_locked = observation.require_known_tags().is_err() || observation.lock().is_some();
     observation.unfinished().filter(|_| !is_locked).map(|member| member.droplet.id).collect()
 }
 
 /// Returns true if there is an operation to finish.
-#[must_use]
 pub fn has_unfinished(observation: &Observation) -> bool {
     !unfinished_clones(observation).is_empty()
 }

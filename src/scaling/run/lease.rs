@@ -177,7 +177,6 @@ impl Lease {
 }
 
 /// Returns the name of this machine.
-#[must_use]
 pub fn host_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }

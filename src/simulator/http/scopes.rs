@@ -5,7 +5,6 @@ use serde_json::Value;
 use super::request::Request;
 
 /// Returns the scopes that a request needs, including those for the resources it refers to.
-#[must_use]
 pub fn required(request: &Request) -> Vec<&'static str> {
     let mut scopes = for_operation(request).to_vec();
     match (request.method, request.segments().as_slice()) {

@@ -8,7 +8,6 @@ use crate::simulator::{ApiError, Balancer};
 
 impl World {
     /// Returns all load balancers. The cluster's is the last one.
-    #[must_use]
     pub fn balancers(&self) -> &[Balancer] {
         &self.balancers
     }

@@ -24,7 +24,6 @@ pub const DEFAULT_VPC: &str = "760e09ef-dc84-11e8-981e-3cfdfeaae000";
 
 impl World {
     /// Returns the droplets with this tag, ordered by id. Like all lists, it is outdated by `consistency.list_lag`.
-    #[must_use]
     pub fn droplets_tagged(&self, tag: &str) -> Vec<&Droplet> {
         let at = self.listed_ms();
         let deleted = self.deleted.iter().filter(|(deleted_at, _)| *deleted_at > at).map(|(_, droplet)| droplet);
@@ -36,7 +35,6 @@ impl World {
     }
 
     /// Returns the time whose state lists show, in milliseconds since 1970.
-    #[must_use]
     pub fn listed_ms(&self) -> i64 {
         self.now_ms - ms(self.scenario.consistency.list_lag)
     }
@@ -47,7 +45,6 @@ impl World {
     }
 
     /// Returns true if the API can find a droplet. New ones are missing for `consistency.droplet_found_after`.
-    #[must_use]
     pub fn is_visible(&self, droplet: &Droplet) -> bool {
         self.now_ms - droplet.created_at_ms >= ms(self.scenario.consistency.droplet_found_after)
     }
@@ -142,7 +139,6 @@ impl World {
         Ok(())
     }
 
-    #[must_use]
     pub fn firewalls(&self) -> Vec<Firewall> {
         let base = self.droplets().find(|droplet| droplet.name == self.scenario.cluster.base);
         let firewall = |config: &FirewallConfig| Firewall {
@@ -156,7 +152,6 @@ impl World {
     }
 
     /// Returns the droplets of the Autoscale Pool.
-    #[must_use]
     pub fn pool_members(&self) -> Vec<u64> {
         self.droplets().filter(|droplet| droplet.tags.contains(POOL_TAG)).map(|droplet| droplet.id).collect()
     }

@@ -35,13 +35,11 @@ pub struct Image {
 }
 
 impl World {
-    #[must_use]
     pub fn images(&self) -> &[Image] {
         &self.images
     }
 
     /// Returns the image of a droplet. The base droplet has a public one, which is not in [`Self::images`].
-    #[must_use]
     pub fn droplet_image(&self, droplet: &Droplet) -> Image {
         let private = self.images.iter().find(|image| image.id == droplet.image);
         private.cloned().unwrap_or_else(|| Image {

@@ -51,7 +51,6 @@ pub struct Charge {
 
 impl World {
     /// Returns the invoice for the current month.
-    #[must_use]
     pub fn invoice(&self) -> Vec<Charge> {
         let month_start_ms = month_start_ms(self.now_ms);
         let updated_ms = (self.now_ms.div_euclid(DAY_MS) * DAY_MS).max(month_start_ms);

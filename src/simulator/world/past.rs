@@ -33,7 +33,6 @@ fn is_in_cluster(droplet: &Droplet) -> bool {
 
 impl World {
     /// Returns a metric of a droplet between two times in seconds since 1970.
-    #[must_use]
     pub fn droplet_series(&self, id: u64, series: DropletSeries, start: i64, end: i64) -> Vec<LabelledSamples> {
         self.telemetry.droplet(
             id,
@@ -44,7 +43,6 @@ impl World {
     }
 
     /// Returns a metric of a load balancer between two times in seconds since 1970.
-    #[must_use]
     pub fn balancer_series(&self, id: &str, series: LoadBalancerSeries, start: i64, end: i64) -> Vec<LabelledSamples> {
         let is_network = self.balancers.iter().any(|balancer| balancer.id == id && balancer.is_network);
         if is_network && series != LoadBalancerSeries::HealthChecks {

@@ -10,7 +10,6 @@ pub fn is_valid(tag: &str) -> bool {
 
 impl World {
     /// Returns all tags with the number of their droplets.
-    #[must_use]
     pub fn tags(&self) -> Vec<(&str, usize)> {
         self.tags.keys().map(|tag| (tag.as_str(), self.count_tagged(tag))).collect()
     }

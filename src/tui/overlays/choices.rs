@@ -15,7 +15,6 @@ pub fn sortable() -> impl Iterator<Item = Column> {
 }
 
 /// Returns the columns to sort by. The current one reverses the order.
-#[must_use]
 pub fn choose_sorting(context: &Context) -> List {
     let current = context.settings.sort;
     let entry = |column: Column| {
@@ -27,7 +26,6 @@ pub fn choose_sorting(context: &Context) -> List {
 }
 
 /// Returns the columns of the droplet table, which can be shown or hidden.
-#[must_use]
 pub fn choose_columns() -> List {
     let entry = |column: Column| {
         let toggle = move || vec![Effect::ToggleColumn(column)];
@@ -38,7 +36,6 @@ pub fn choose_columns() -> List {
 }
 
 /// Copies the only text, or lets the user choose one.
-#[must_use]
 pub fn choose_copy(texts: Vec<(&'static str, String)>) -> Vec<Effect> {
     match &texts[..] {
         [] => vec![Effect::Toast(Level::Info, "There is nothing to copy here".to_owned())],
@@ -60,7 +57,6 @@ fn copy(text: &str) -> Vec<Effect> {
 }
 
 /// Lets the user choose a format for the content of a page.
-#[must_use]
 pub fn choose_export(context: &Context, name: &str, records: Records, report: Option<String>) -> List {
     let is_plain = |c: char| if c.is_ascii_alphanumeric() || "-_".contains(c) { c } else { '-' };
     let name: String = format!("{}-{name}", context.cluster.spec.name).chars().map(is_plain).collect();

@@ -86,7 +86,6 @@ pub struct Confirm {
 }
 
 impl Confirm {
-    #[must_use]
     pub fn new(question: Question) -> Self {
         let opened_at = Instant::now();
         Self {

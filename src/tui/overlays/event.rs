@@ -19,7 +19,6 @@ pub struct EventDetails {
 }
 
 impl EventDetails {
-    #[must_use]
     pub fn new(event: Event) -> Self {
         Self { event, scroll: 0 }
     }

@@ -19,7 +19,6 @@ pub struct Filter {
 
 impl Filter {
     /// Starts with an empty filter. Esc restores the previous one.
-    #[must_use]
     pub fn new(context: &Context) -> Self {
         Self { input: Input::default(), previous: context.filter.to_owned() }
     }

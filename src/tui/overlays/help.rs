@@ -32,7 +32,6 @@ pub struct Help {
 }
 
 impl Help {
-    #[must_use]
     pub fn new(hints: Vec<Hint>) -> Self {
         Self { hints, scroll: 0, is_cut_off: false }
     }

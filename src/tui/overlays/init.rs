@@ -17,7 +17,6 @@ pub struct InitHint {
 }
 
 impl InitHint {
-    #[must_use]
     pub fn new(group: usize, droplet: Option<DropletId>) -> Self {
         Self { group, droplet }
     }

@@ -36,7 +36,6 @@ fn current(context: &Context) -> Option<TemporaryLimits> {
 
 impl LimitsDialog {
     /// Starts with the limits that apply now.
-    #[must_use]
     pub fn new(context: &Context) -> Self {
         let policy = &context.cluster.policy;
         let date = |limits: TemporaryLimits| {

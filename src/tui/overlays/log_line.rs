@@ -18,7 +18,6 @@ pub struct LineDetails {
 }
 
 impl LineDetails {
-    #[must_use]
     pub fn new(line: LogLine) -> Self {
         Self { line, scroll: 0 }
     }

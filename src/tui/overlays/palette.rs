@@ -15,7 +15,6 @@ pub fn is_available(binding: &Binding, context: &Context) -> bool {
     binding.contexts.contains(&KeyContext::Page) && (context.state.demo || !binding.is_demo()) && is_configured
 }
 
-#[must_use]
 pub fn palette(context: &Context) -> List {
     let keymap = &context.options.keymap;
     let is_command = |binding: &&Binding| {

@@ -18,7 +18,6 @@ pub struct LargeChart {
 }
 
 /// Returns the metric that asks for more droplets, or else the first one with a limit.
-#[must_use]
 pub fn first_metric(context: &Context) -> Metric {
     let rules = context.cluster.decision.iter().flat_map(|decision| &decision.rules);
     let busy = rules.filter(|rule| rule.vote == Vote::Up).map(|rule| rule.metric).next();
@@ -37,7 +36,6 @@ fn metrics(context: &Context) -> Vec<Metric> {
 }
 
 impl LargeChart {
-    #[must_use]
     pub fn new(metric: Metric) -> Self {
         Self { metric, cursor: TimeCursor::default() }
     }

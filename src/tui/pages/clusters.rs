@@ -22,7 +22,6 @@ pub struct ClustersPage {
 
 impl ClustersPage {
     /// Starts with this cluster selected.
-    #[must_use]
     pub fn new(cluster: usize) -> Self {
         Self { selection: RowSelection::new(cluster as u64) }
     }

@@ -60,7 +60,6 @@ pub fn copyable_texts(member: &Member) -> Vec<(&'static str, String)> {
 }
 
 impl DropletPage {
-    #[must_use]
     pub fn new(id: DropletId) -> Self {
         Self { id, scroll: 0, shows_history: false }
     }

@@ -19,7 +19,6 @@ pub struct DropletList {
 }
 
 impl DropletList {
-    #[must_use]
     pub fn new(selected: Option<DropletId>) -> Self {
         Self { selection: selected.map(|id| RowSelection::new(id.0)).unwrap_or_default(), has_panels: false }
     }

@@ -98,7 +98,6 @@ fn matching<'a>(context: &'a Context) -> impl Iterator<Item = Cow<'a, Event>> {
 
 impl EventsPage {
     /// Starts at the cursor.
-    #[must_use]
     pub fn new(context: &Context) -> Self {
         let mut page = Self { selection: RowSelection::default(), cursor: TimeCursor::default() };
         if context.settings.cursor.is_some() {

@@ -26,7 +26,6 @@ pub struct LivePage {
 }
 
 impl LivePage {
-    #[must_use]
     pub fn new(selected: Option<DropletId>) -> Self {
         Self { droplets: DropletList::new(selected) }
     }

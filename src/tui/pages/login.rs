@@ -23,7 +23,6 @@ pub struct LoginPage {
 }
 
 impl LoginPage {
-    #[must_use]
     pub fn new(tab: Tab, scope: LogScope) -> Self {
         Self { tab, scope }
     }

@@ -24,7 +24,6 @@ use super::view::{Context, View};
 use crate::cluster::DropletId;
 
 /// Returns the page of a tab. The first page is always open, and the logs need a request.
-#[must_use]
 pub fn open(tab: Tab, context: &Context, selected: Option<DropletId>) -> Option<Box<dyn View>> {
     Some(match tab {
         Tab::Live => Box::new(live::LivePage::new(selected)),

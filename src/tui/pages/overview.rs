@@ -87,7 +87,6 @@ fn panel_grid(area: Rect, context: &Context, count: usize) -> Option<PanelGrid> 
 }
 
 impl Overview {
-    #[must_use]
     pub fn new(selected: Option<DropletId>) -> Self {
         Self { droplets: DropletList::new(selected), enlarged: None }
     }

@@ -22,7 +22,6 @@ const MAX_CHUNK: usize = 240;
 
 impl Multiplexer {
     /// Detects it from the environment. tmux also sets `TERM` to `screen`, so its own variable comes first.
-    #[must_use]
     pub fn detect(variable: impl Fn(&str) -> Option<String>) -> Self {
         let is_set = |name: &str| variable(name).is_some_and(|value| !value.is_empty());
         let term = variable("TERM").unwrap_or_default();
@@ -36,7 +35,6 @@ impl Multiplexer {
     }
 
     /// Returns the sequence that copies a text.
-    #[must_use]
     pub fn copy(self, text: &str) -> String {
         let plain = format!("\x1b]52;c;{}\x07", STANDARD.encode(text));
         match self {

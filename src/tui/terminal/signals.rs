@@ -38,7 +38,6 @@ pub enum Control {
 }
 
 /// Returns the exit code after this signal, as in a shell.
-#[must_use]
 pub fn exit_code(signal: i32) -> u8 {
     u8::try_from(128 + signal).unwrap_or(u8::MAX)
 }
@@ -119,7 +118,6 @@ pub fn stop_job() -> io::Result<()> {
 
 /// Returns true if a shell can resume this process: its parent is in the same session. In a container, the ids of both may
 /// be 0, which `rustix` does not support.
-#[must_use]
 pub fn has_shell() -> bool {
     let (parent, ours) = (getppid(), getsid(None).ok());
     parent.as_raw() > 0 && ours.is_some() && getsid(Some(parent)).ok() == ours

@@ -8,7 +8,6 @@ use crate::text::capitalize;
 use crate::tui::view::Context;
 
 /// Returns why something is missing, late or unexpected.
-#[must_use]
 pub fn notes(context: &Context) -> Vec<Line<'static>> {
     let Some(account) = &context.state.account else { return Vec::new() };
     let gaps = account.warnings.iter().map(|text| capitalize(text)).chain(account.gaps.iter().map(ToString::to_string));
@@ -18,7 +17,6 @@ pub fn notes(context: &Context) -> Vec<Line<'static>> {
 }
 
 /// Returns what autoscaling would have saved, if the group can have an estimate.
-#[must_use]
 pub fn savings_line(context: &Context, group: &Group) -> Option<Line<'static>> {
     let (account, label) =
         (context.state.account.as_ref().filter(|account| account.can_estimate(group))?, context.theme().label);
@@ -33,7 +31,6 @@ pub fn savings_line(context: &Context, group: &Group) -> Option<Line<'static>> {
 }
 
 /// Returns what to do to scale a group.
-#[must_use]
 pub fn init_line(context: &Context, group: &Group, droplet: Option<DropletId>) -> Line<'static> {
     let command = context.state.account.as_ref().and_then(|account| account.resources.init_command(group, droplet));
     let text = match (&group.manager, &command) {
@@ -51,7 +48,6 @@ pub fn init_line(context: &Context, group: &Group, droplet: Option<DropletId>) -
 }
 
 /// Returns the index of the cluster that is configured here for this group.
-#[must_use]
 pub fn configured_cluster(context: &Context, group: &Group) -> Option<usize> {
     let id = &group.balancer.as_ref()?.id;
     context.state.clusters.iter().position(|cluster| {

@@ -38,7 +38,6 @@ pub struct Autoscaler {
 
 impl Autoscaler {
     /// Describes what it is doing now.
-    #[must_use]
     pub fn new(context: &Context) -> Self {
         let mut summary = Self::summarize(context);
         let theme = context.theme();
@@ -59,7 +58,6 @@ impl Autoscaler {
     }
 
     /// Returns the title, the time of the running operation, and the reason if everything fits into a line.
-    #[must_use]
     pub fn headline(&self, width: u16) -> Line<'static> {
         let title = Span::styled(self.title.clone(), self.style).bold();
         let reason = if self.is_reason_in_headline(width) { format!("  {}", self.reason) } else { String::new() };
@@ -68,7 +66,6 @@ impl Autoscaler {
     }
 
     /// Returns what follows the headline, wrapped and with room for an indent.
-    #[must_use]
     pub fn body(&self, width: u16) -> Vec<Line<'static>> {
         let is_missing = !self.reason.is_empty() && !self.is_reason_in_headline(width);
         let reason = is_missing.then(|| Line::from(self.reason.clone()));

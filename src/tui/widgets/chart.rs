@@ -35,7 +35,6 @@ pub struct Chart<'a> {
 }
 
 impl<'a> Chart<'a> {
-    #[must_use]
     pub fn new(area: Rect, context: &Context<'a>) -> Self {
         let inner = area.inner(Margin::new(1, 1));
         let scale = SCALE_WIDTH.min(inner.width);
@@ -44,7 +43,6 @@ impl<'a> Chart<'a> {
     }
 
     /// Returns the number of values that fit.
-    #[must_use]
     pub fn capacity(&self) -> usize {
         self.graph.capacity().into()
     }
@@ -128,7 +126,6 @@ fn scale_label(value: f64) -> String {
 }
 
 /// Rounds up to a number that is easy to read.
-#[must_use]
 pub fn round_up(value: f64) -> f64 {
     const STEPS: [f64; 9] = [1.0, 1.5, 2.0, 2.5, 3.0, 4.0, 5.0, 6.0, 8.0];
     let scale = 10_f64.powf(value.max(f64::MIN_POSITIVE).log10().floor());

@@ -31,7 +31,6 @@ pub enum ChartSubject {
 
 impl ChartSubject {
     /// Returns what shows the traffic best: the jobs of workers, requests, or else the network.
-    #[must_use]
     pub fn traffic(context: &Context) -> Option<Self> {
         let is_known = |metric: &Metric| value::series(context.cluster, *metric, None).is_some_and(|it| !it.is_empty());
         let totals = [Metric::Requests].into_iter().chain(context.cluster.policy.metrics().filter(|it| it.is_total()));
@@ -54,7 +53,6 @@ pub struct Charts<'a> {
 
 impl<'a> Charts<'a> {
     /// Charts of the selected period.
-    #[must_use]
     pub fn new(context: &'a Context<'a>) -> Self {
         let ends_now = stale_for(context.cluster, context.now).is_none();
         Self { context, period: Period::new(context), cursor: context.settings.cursor, marked: None, ends_now }
@@ -67,7 +65,6 @@ impl<'a> Charts<'a> {
     }
 
     /// Marks the time between two moments, and shows no more of the past than helps to compare it.
-    #[must_use]
     pub fn marking(self, times: Option<[Timestamp; 2]>, name: &'static str) -> Self {
         let period = times.map_or(self.period, |[start, _]| self.period.closer_to(start));
         Self { period, marked: times.map(|times| (times, name)), ..self }

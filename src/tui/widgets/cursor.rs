@@ -18,7 +18,6 @@ pub struct TimeCursor {
 
 impl TimeCursor {
     /// Returns the time to which a key moves it.
-    #[must_use]
     pub fn moved(self, action: KeyAction, context: &Context) -> Option<Timestamp> {
         let period = Period::new(context);
         // Without a cursor, the newest column is shown.

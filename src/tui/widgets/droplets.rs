@@ -47,13 +47,11 @@ pub struct DropletTable<'a> {
 
 impl<'a> DropletTable<'a> {
     /// Filters and sorts the droplets. By default, the sick one of hundreds is at the top.
-    #[must_use]
     pub fn new(context: &'a Context<'a>) -> Self {
         Self::sorted_by(context, context.settings.sort.or(Some(Column::Note)))
     }
 
     /// Like [`Self::new`], but by default each droplet keeps its place, as panels need.
-    #[must_use]
     pub fn steady(context: &'a Context<'a>) -> Self {
         Self::sorted_by(context, context.settings.sort)
     }
@@ -78,7 +76,6 @@ impl<'a> DropletTable<'a> {
     }
 
     /// Lists a whole account. Its droplets are not alike, so none is an outlier.
-    #[must_use]
     pub fn of_account(context: &'a Context<'a>) -> Self {
         let outliers = Outliers::new(&[], context.now, Duration::ZERO);
         let members =
@@ -87,24 +84,20 @@ impl<'a> DropletTable<'a> {
     }
 
     /// Returns the droplets in their order.
-    #[must_use]
     pub fn members(&self) -> &[&'a Member] {
         &self.members
     }
 
-    #[must_use]
     pub fn count(&self) -> usize {
         self.members.len()
     }
 
-    #[must_use]
     pub fn ids(&self) -> Vec<u64> {
         self.members.iter().map(|member| member.droplet.id.0).collect()
     }
 
     /// Returns the height with one row for each droplet. It includes those that scaling up may add, so that the page does not
     /// change with each of them.
-    #[must_use]
     pub fn height(&self, frame: &Frame) -> u16 {
         let count = self.members.len().max(self.context.cluster.policy.max.min(MAX_RESERVED));
         let around = if has_border(frame) { 3 } else { 1 + u16::from(self.is_filtered()) };
@@ -337,13 +330,11 @@ fn observed_at(context: &Context) -> Timestamp {
 }
 
 /// Returns the first public IPv4 address of a droplet, or any other public one.
-#[must_use]
 pub fn public_address(member: &Member) -> Option<&str> {
     member.droplet.public_ip()
 }
 
 /// Returns the droplets as they are listed, with all columns.
-#[must_use]
 pub fn droplet_records(context: &Context) -> Records {
     let (columns, table) = (Column::all(), DropletTable::new(context));
     let names = ["id", "name"].into_iter().chain(columns.iter().map(|column| column.key()));

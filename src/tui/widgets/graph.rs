@@ -33,7 +33,6 @@ pub struct Graph {
 }
 
 impl Graph {
-    #[must_use]
     pub fn new(area: Rect, options: &Options) -> Self {
         // In a single row, blocks have twice as many heights.
         let is_braille = options.has_braille && !options.ascii && area.height > 1;
@@ -41,25 +40,21 @@ impl Graph {
         Self { area, is_braille, fill: if may_dim { Modifier::DIM } else { Modifier::empty() } }
     }
 
-    #[must_use]
     pub fn values_per_column(self) -> u16 {
         1 + u16::from(self.is_braille)
     }
 
     /// Returns the number of values that fit.
-    #[must_use]
     pub fn capacity(self) -> u16 {
         self.area.width.saturating_mul(self.values_per_column())
     }
 
     /// Returns the column of the value with this index.
-    #[must_use]
     pub fn x_of(self, index: usize) -> u16 {
         self.area.x.saturating_add(u16::try_from(index).unwrap_or(u16::MAX) / self.values_per_column())
     }
 
     /// Returns the row in which a share of the height ends.
-    #[must_use]
     pub fn y_of(self, share: f64) -> u16 {
         let rows = height(share, self.steps()).div_ceil(self.steps_per_row());
         self.area.bottom().saturating_sub(u16::try_from(rows).unwrap_or(0))
@@ -108,7 +103,6 @@ pub fn height(share: f64, steps: usize) -> usize {
     ((share * steps as f64).round() as usize).max(1).min(steps)
 }
 
-#[must_use]
 pub fn highest(values: &[Option<f64>]) -> f64 {
     values.iter().flatten().copied().fold(0.0, f64::max)
 }

@@ -32,13 +32,11 @@ const ZOOMS_S: [i64; 4] = [1, 3, 6, 15];
 /// How far the keys for a page move.
 const PAGE_S: i64 = 60;
 
-#[must_use]
 pub fn gauge_style(theme: &Theme, gauge: Gauge, value: f64) -> Style {
     if gauge.is_percent() && value >= BUSY_PERCENT { theme.busy } else { theme.calm }
 }
 
 /// Returns the past of a droplet for a chart.
-#[must_use]
 pub fn droplet_values(live: &Live, graph: Graph, gauge: Gauge, id: DropletId) -> Vec<Option<f64>> {
     let track = live.timeline.tracks.get(&id);
     values(live, graph, |second| track?.value(gauge, second))
@@ -93,7 +91,6 @@ pub fn draw_chart(
 }
 
 /// Says how many droplets a value of the cluster contains, unless these are all that serve.
-#[must_use]
 pub fn describe_coverage(context: &Context, gauge: Gauge) -> Option<String> {
     let live = context.live?;
     let serving = context.cluster.observation.as_ref()?.serving().count();
@@ -102,7 +99,6 @@ pub fn describe_coverage(context: &Context, gauge: Gauge) -> Option<String> {
 }
 
 /// Returns for the header how many droplets are live, or which moment is shown.
-#[must_use]
 pub fn live_status(context: &Context) -> Option<Span<'static>> {
     let (live, theme) = (context.live?, context.theme());
     if let Some(moment) = live.moment().filter(|_| context.is_paused) {
@@ -122,13 +118,11 @@ fn running_members<'a>(context: &Context<'a>) -> impl Iterator<Item = &'a Member
     members.filter(|member| check_running(&member.droplet).is_ok())
 }
 
-#[must_use]
 pub fn level(anomaly: &Anomaly) -> Level {
     if anomaly.is_severe() { Level::Error } else { Level::Warning }
 }
 
 /// Returns what is odd and what cannot be read, of one droplet or of all, in at most this many lines.
-#[must_use]
 pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Vec<Line<'static>> {
     let (Some(live), theme) = (context.live, context.theme()) else { return Vec::new() };
     let odd = live
@@ -162,7 +156,6 @@ pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Ve
 }
 
 /// Handles the keys that move through the samples. During a pause, those for pages and for both ends do that, too.
-#[must_use]
 pub fn move_in_time(action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
     let step = context.live?.seconds_per_dot;
     let seconds = match action {
@@ -178,7 +171,6 @@ pub fn move_in_time(action: KeyAction, context: &Context) -> Option<Vec<Effect>>
     Some(vec![Effect::MoveLive(seconds)])
 }
 
-#[must_use]
 pub fn time_hints(context: &Context) -> &'static [Hint] {
     match context.live {
         None => &[],
@@ -194,7 +186,6 @@ pub fn time_hints(context: &Context) -> &'static [Hint] {
 }
 
 /// Handles the keys that change the period of the charts.
-#[must_use]
 pub fn zoom(action: KeyAction, live: &Live) -> Option<Vec<Effect>> {
     let (next, limit) = match action {
         KeyAction::LongerRange => (ZOOMS_S.into_iter().find(|zoom| *zoom > live.seconds_per_dot), "longest"),

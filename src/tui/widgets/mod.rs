@@ -68,13 +68,11 @@ pub fn note(text: Span<'_>) -> Line<'_> {
 }
 
 /// Returns the part of an area for text that has no border.
-#[must_use]
 pub fn indented(area: Rect) -> Rect {
     area.inner(Margin::new(1, 0))
 }
 
 /// Returns the height of some lines.
-#[must_use]
 pub fn rows_of<T>(lines: &[T]) -> u16 {
     u16::try_from(lines.len()).unwrap_or(u16::MAX)
 }

@@ -33,7 +33,6 @@ pub struct Period {
 
 impl Period {
     /// Returns the selected range before the last refresh, or a shorter one as long as the history fills only a part of it.
-    #[must_use]
     pub fn new(context: &Context) -> Self {
         let (history, selected) = (&context.cluster.history, context.settings.range);
         let seen_at = context.cluster.observation.as_ref().map_or(context.now, |observation| observation.at);
@@ -60,14 +59,12 @@ impl Period {
     }
 
     /// Returns the column of a moment. What happened since the newest sample is in the last column.
-    #[must_use]
     pub fn column_of(self, at: Timestamp, columns: usize) -> Option<usize> {
         let length = self.column_ms(columns);
         let back = self.end.as_millisecond().div_euclid(length) - at.as_millisecond().div_euclid(length);
         columns.checked_sub(usize::try_from(back.max(0)).ok()? + 1)
     }
 
-    #[must_use]
     pub fn start_of(self, column: usize, columns: usize) -> Option<Timestamp> {
         let length = self.column_ms(columns);
         let back = i64::try_from(columns.checked_sub(column + 1)?).ok()?;
@@ -76,7 +73,6 @@ impl Period {
     }
 
     /// Returns at most this many round times in the period.
-    #[must_use]
     pub fn ticks(self, count: usize, zone: &TimeZone) -> Vec<Timestamp> {
         const MINUTES: [i64; 13] = [1, 2, 5, 10, 15, 30, 60, 120, 240, 480, 720, 1440, 2880];
         let range = i64::try_from(self.range.as_secs()).unwrap_or(i64::MAX);
@@ -91,7 +87,6 @@ impl Period {
 
     /// Returns the busiest value in each column, so that no peak is lost. Straight lines join the samples, and missing samples leave a
     /// gap.
-    #[must_use]
     pub fn values(self, series: &Series, columns: usize, busy: Busy) -> Vec<Option<f64>> {
         self.measured(series, columns, busy, |before, after, at| {
             let share = (at - before.at.as_millisecond()) as f64 / distance_ms(&[before, after]) as f64;
@@ -100,7 +95,6 @@ impl Period {
     }
 
     /// Like [`Self::values`], but only with values that were measured: a sample is valid until the next one.
-    #[must_use]
     pub fn peaks(self, series: &Series, columns: usize, busy: Busy) -> Vec<Option<f64>> {
         self.measured(series, columns, busy, |before, _, _| before.value)
     }
@@ -128,7 +122,6 @@ impl Period {
     }
 
     /// Returns the highest value in each column of a series that has a sample for each change.
-    #[must_use]
     pub fn counts(self, series: &Series, columns: usize) -> Vec<Option<f64>> {
         self.collect(series, columns, f64::max, |past, _, _| Some(past.last()?.value))
     }
@@ -166,7 +159,6 @@ fn distance_ms(pair: &[Sample]) -> i64 {
 }
 
 /// Replaces the last value of a chart by the current one, which is written next to it. Earlier values are peaks.
-#[must_use]
 pub fn end_with(mut values: Vec<Option<f64>>, current: Option<f64>) -> Vec<Option<f64>> {
     if let (Some(last), Some(_)) = (values.last_mut(), current) {
         *last = current;

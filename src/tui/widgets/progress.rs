@@ -25,7 +25,6 @@ pub struct RunningOperation<'a> {
 
 impl<'a> RunningOperation<'a> {
     /// Returns the operation that is running, if there is one.
-    #[must_use]
     pub fn find(context: &Context<'a>) -> Option<Self> {
         if let Some(operation) = context.cluster.running() {
             let release = context.cluster.observation.as_deref().filter(|_| operation.kind == OperationKind::REPLACE);
@@ -46,7 +45,6 @@ impl<'a> RunningOperation<'a> {
     }
 
     /// Returns why it was started. The values in that are older than those on the screen, so this says when.
-    #[must_use]
     pub fn reason(&self, context: &Context) -> String {
         match self.state.reason.as_str() {
             "" => String::new(),
@@ -57,7 +55,6 @@ impl<'a> RunningOperation<'a> {
     }
 
     /// Returns a line for each droplet with its steps. The last one ends with what the operation is waiting for.
-    #[must_use]
     pub fn steps(&self, context: &Context) -> Vec<Line<'static>> {
         let (theme, operation) = (context.theme(), &*self.state);
         let steps = |clone: &CloneProgress| clone_steps(theme, operation.kind, clone);
@@ -72,7 +69,6 @@ impl<'a> RunningOperation<'a> {
     }
 
     /// Returns how long it has taken, and how long it usually takes: `8s of about 14s`.
-    #[must_use]
     pub fn time(&self, context: &Context) -> String {
         let (kind, timing) = (self.state.kind, &context.cluster.spec.timing);
         let expected: Duration = kind.phases.iter().map(|phase| phase.expected(timing)).sum();
@@ -84,7 +80,6 @@ impl<'a> RunningOperation<'a> {
 }
 
 /// Says which version a running release brings into service.
-#[must_use]
 pub fn describe_release(observation: &Observation) -> Option<String> {
     let release = observation.release.as_ref().filter(|_| observation.releasing.is_some())?;
     let verb = match (release.state == ReleaseState::Rejected, observation.renewal().is_some()) {

@@ -22,13 +22,11 @@ pub struct RowSelection {
 }
 
 impl RowSelection {
-    #[must_use]
     pub fn new(id: u64) -> Self {
         Self { id: Some(id), ..Self::default() }
     }
 
     /// Returns the id of the selected row.
-    #[must_use]
     pub fn id(&self) -> Option<u64> {
         self.id
     }
@@ -83,7 +81,6 @@ impl RowSelection {
     }
 
     /// Returns the ids of the rows that were last drawn.
-    #[must_use]
     pub fn visible_ids(&self) -> &[u64] {
         &self.visible_ids
     }

@@ -25,7 +25,6 @@ pub struct Value {
 
 impl Value {
     /// Returns the value for the cluster, or for one of its droplets.
-    #[must_use]
     pub fn new(context: &Context, metric: Metric, member: Option<&Member>) -> Self {
         let cluster = context.cluster;
         let reading = match member {
@@ -45,7 +44,6 @@ impl Value {
     }
 
     /// Returns the live value of a droplet while samples are read. Without a sample, that of the API counts as outdated.
-    #[must_use]
     pub fn of_droplet(context: &Context, metric: Metric, member: &Member) -> Self {
         let from_api = || Self::new(context, metric, Some(member));
         let Some((live, gauge)) = context.live.zip(Gauge::of(metric)) else { return from_api() };
@@ -56,13 +54,11 @@ impl Value {
         }
     }
 
-    #[must_use]
     pub fn get(&self) -> Option<f64> {
         self.number
     }
 
     /// Returns it with its unit. An outdated value starts with `~`.
-    #[must_use]
     pub fn text(&self) -> String {
         let prefix = if self.is_current { "" } else { "~" };
         self.number.map_or_else(|| UNKNOWN.to_owned(), |value| format!("{prefix}{}", self.metric.format(value)))
@@ -75,12 +71,10 @@ impl Value {
     }
 
     /// Returns it as it is drawn.
-    #[must_use]
     pub fn span(&self, context: &Context) -> Span<'static> {
         self.span_in(context, self.style(context))
     }
 
-    #[must_use]
     pub fn span_in(&self, context: &Context, style: Style) -> Span<'static> {
         let text = self.text();
         if self.is_current { Span::styled(text, style).bold() } else { Span::styled(text, context.theme().label) }
@@ -92,7 +86,6 @@ impl Value {
 }
 
 /// Returns the style of a number, from a live sample or from the API.
-#[must_use]
 pub fn style(context: &Context, metric: Metric, value: f64, is_live: bool) -> Style {
     match Gauge::of(metric).filter(|_| is_live && metric != Metric::Disk) {
         Some(gauge) => gauge_style(context.theme(), gauge, value),
@@ -101,7 +94,6 @@ pub fn style(context: &Context, metric: Metric, value: f64, is_live: bool) -> St
 }
 
 /// Returns the history of a metric for the cluster, or for one of its droplets.
-#[must_use]
 pub fn series<'a>(cluster: &'a ClusterState, metric: Metric, member: Option<&Member>) -> Option<&'a Series> {
     match member {
         Some(member) => cluster.history.droplets.get(&member.droplet.id)?.get(&metric),
@@ -110,27 +102,23 @@ pub fn series<'a>(cluster: &'a ClusterState, metric: Metric, member: Option<&Mem
 }
 
 /// Returns the number of droplets that served at a time.
-#[must_use]
 pub fn serving_at(cluster: &ClusterState, at: Timestamp) -> Option<f64> {
     let counts = cluster.history.serving.samples();
     Some(counts[..counts.partition_point(|count| count.at <= at)].last()?.value)
 }
 
 /// Returns the history of a metric that is kept per droplet, for all droplets together.
-#[must_use]
 pub fn total(cluster: &ClusterState, metric: Metric) -> Series {
     let total = |sample: &Sample| Some(Sample { value: sample.value * serving_at(cluster, sample.at)?, ..*sample });
     Series::new(series(cluster, metric, None).into_iter().flat_map(Series::samples).filter_map(total))
 }
 
 /// Returns the mean of the current values of some droplets.
-#[must_use]
 pub fn mean(members: &[&Member], metric: Metric) -> Option<f64> {
     mean_of(members.iter().filter_map(|member| Some(member.readings.get(&metric)?.value)))
 }
 
 /// Returns the mean, unless there is no value.
-#[must_use]
 pub fn mean_of(values: impl Iterator<Item = f64>) -> Option<f64> {
     let (sum, count) = values.fold((0.0, 0_u32), |(sum, count), value| (sum + value, count + 1));
     (count > 0).then(|| sum / f64::from(count))

@@ -50,13 +50,11 @@ impl AccountState {
     }
 
     /// Returns true if the token may not read metrics.
-    #[must_use]
     pub fn lacks_metrics(&self) -> bool {
         self.gaps.iter().any(|gap| gap.part == Gap::METRICS && gap.is_forbidden())
     }
 
     /// Returns true if it makes sense to ask what autoscaling would save there.
-    #[must_use]
     pub fn can_estimate(&self, group: &Group) -> bool {
         let has_requests = group.balancer.as_ref().is_some_and(|balancer| balancer.forwards_http);
         has_requests && group.manager.is_none() && !group.members.is_empty() && !self.lacks_metrics()

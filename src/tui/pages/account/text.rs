@@ -98,7 +98,6 @@ pub struct Foot<'a> {
 }
 
 impl<'a> Foot<'a> {
-    #[must_use]
     pub fn new(context: &Context, group: &'a Group, droplet: Option<DropletId>, page: Rect) -> Self {
         let has_text = configured_cluster(context, group).is_none() && page.height >= MIN_HEIGHT_WITH_FOOT;
         let lines =
@@ -106,7 +105,6 @@ impl<'a> Foot<'a> {
         Self { group, lines: lines.flat_map(|line| wrap(&line, indented(page).width)).collect() }
     }
 
-    #[must_use]
     pub fn least_height(&self) -> u16 {
         rows_of(&self.lines) + u16::from(!self.lines.is_empty())
     }

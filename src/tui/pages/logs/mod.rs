@@ -56,7 +56,6 @@ pub struct LogsPage {
 
 impl LogsPage {
     /// Returns an empty page, and the logs that it needs.
-    #[must_use]
     pub fn open(scope: LogScope, context: &Context) -> (Self, LogRequest) {
         let query = LogQuery {
             source: context.cluster.spec.logs.clone(),

@@ -32,7 +32,6 @@ pub struct PanelGrid {
 
 impl PanelGrid {
     /// Returns the arrangement with the largest panels, or `None` if this many do not fit.
-    #[must_use]
     pub fn new(count: usize, width: u16, height: u16) -> Option<Self> {
         let count = u16::try_from(count).ok()?;
         let grid = |columns| {
@@ -49,7 +48,6 @@ impl PanelGrid {
         })
     }
 
-    #[must_use]
     pub fn height(self) -> u16 {
         self.rows * self.panel_height
     }
