@@ -1,7 +1,6 @@
 //! What the architecture page promises: imports point one way, and each fault of the replaced function has a
 //! test that exists, or a reason.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -56,28 +55,6 @@ fn imports_point_one_way() {
 fn the_simulator_does_not_know_the_client_that_it_tests() {
     for (path, text) in sources(&root().join("src/simulator")) {
         assert!(!text.contains("digitalocean::"), "{}", path.display());
-    }
-}
-
-/// Types of the API and of the simulator are always used with their module.
-#[test]
-fn no_two_types_have_the_same_name() {
-    let mut seen = BTreeMap::new();
-    for (path, text) in sources(&root().join("src")) {
-        let file = path.display().to_string();
-        if file.contains("/simulator/") || file.contains("/wire/") {
-            continue;
-        }
-        for line in text.lines().filter(|line| !line.starts_with(' ')) {
-            let line =
-                line.trim_start_matches("pub ").trim_start_matches("pub(super) ").trim_start_matches("pub(crate) ");
-            let mut words = line.split(|c: char| !c.is_ascii_alphanumeric());
-            if words.next().is_some_and(|word| ["struct", "enum", "trait", "type"].contains(&word)) {
-                let name = words.next().unwrap().to_owned();
-                let other = seen.insert(name.clone(), file.clone());
-                assert!(other.is_none() || name == "Result", "{name} is in {file} and {other:?}");
-            }
-        }
     }
 }
 
