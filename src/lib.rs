@@ -6,47 +6,25 @@
 #[cfg(not(unix))]
 compile_error!("dropscale only runs on Linux and macOS");
 
-pub mod backtest;
-
-pub mod cloud;
-pub mod cluster;
-mod column;
-pub mod commands;
+mod app;
 mod compat;
 pub mod config;
-pub mod doctor;
-pub mod findings;
-pub mod glossary;
-mod hang;
 #[doc(hidden)]
-pub mod hook;
-mod input;
-pub mod journal;
-mod keymap;
-#[doc(hidden)]
-pub mod live;
-pub mod logs;
-mod next;
-pub mod observe;
-pub mod policy;
-mod program;
-#[doc(hidden)]
-pub mod recording;
-pub mod release;
-mod sandbox;
-pub mod scaling;
-mod service;
-pub mod setup;
+pub mod control;
+mod io;
+mod model;
 pub mod simulator;
-mod sort;
-mod sources;
-pub mod ssh;
-mod suggest;
-mod text;
-pub mod trace;
 pub mod tui;
-pub mod worker;
-mod zone;
+mod util;
 
+pub use app::commands;
 #[doc(hidden)]
-pub use commands as cli;
+pub use app::commands as cli;
+#[doc(hidden)]
+pub use control::recording;
+pub use control::{backtest, doctor, journal, observe, scaling, setup, worker};
+pub use io::{cloud, logs, ssh, trace};
+#[doc(hidden)]
+pub use io::{hook, live};
+pub use model::{cluster, findings, policy, release};
+pub use util::glossary;

@@ -22,31 +22,36 @@ fn sources(folder: &Path) -> Vec<(PathBuf, String)> {
     found
 }
 
-/// The modules in the order of the page. Each only imports modules before it.
+/// The modules in the order of the page, such as `model::cluster` or `tui`. Each only imports modules before it.
 fn modules() -> Vec<String> {
     let page = fs::read_to_string(root().join("docs/architecture.md")).unwrap();
-    let table = page.split("| module |").nth(1).unwrap().split("\n\n").next().unwrap();
-    let names = table.lines().skip(2).filter_map(|line| line.split('|').nth(1));
-    names.flat_map(|names| names.split('`').skip(1).step_by(2)).map(str::to_owned).collect()
+    let table = page.split("| folder |").nth(1).unwrap().split("\n\n").next().unwrap();
+    let of_row = |row: &str| {
+        let mut names = row.split('`').skip(1).step_by(2);
+        let folder = names.next().unwrap();
+        names.map(|module| format!("{folder}::{module}")).chain([folder.to_owned()]).collect::<Vec<_>>()
+    };
+    table.lines().skip(2).flat_map(of_row).collect()
 }
 
 #[test]
 fn imports_point_one_way() {
     let modules = modules();
-    let place = |name: &str| modules.iter().position(|module| module == name);
+    let place = |path: &str| {
+        let is_in =
+            |module: &String| path.strip_prefix(module).is_some_and(|rest| !rest.starts_with(char::is_alphabetic));
+        modules.iter().position(is_in).unwrap_or_else(|| unreachable!("docs/architecture.md lacks {path:.30}"))
+    };
     for (path, text) in sources(&root().join("src")) {
         let file = path.strip_prefix(root().join("src")).unwrap().display().to_string();
-        let module = file.split(['/', '.']).next().unwrap();
-        if ["lib", "main"].contains(&module) {
+        if ["lib.rs", "main.rs"].contains(&file.as_str()) {
             continue;
         }
-        let own = place(module).unwrap_or_else(|| unreachable!("docs/architecture.md has no module {module}"));
         let code = text.split("#[cfg(test)]").next().unwrap();
         // What has moved can still be found in its old place.
         let code = code.replace("#[doc(hidden)]\npub use crate::", "").replace("pub use crate::compat::", "");
         for import in code.split("crate::").skip(1) {
-            let import = import.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap();
-            assert!(place(import).is_some_and(|place| place <= own), "{file} imports {import}");
+            assert!(place(import) <= place(&file.replace('/', "::")), "{file} imports {import:.40}");
         }
     }
 }
@@ -60,7 +65,7 @@ fn the_simulator_does_not_know_the_client_that_it_tests() {
 
 #[test]
 fn the_pure_modules_have_no_clock_and_no_io() {
-    for module in ["cluster", "policy", "release", "findings", "backtest", "next"] {
+    for module in ["model", "control/backtest", "control/next"] {
         for (path, text) in sources(&root().join("src").join(module)) {
             for word in ["Timestamp::now", "Instant", "SystemTime", "tokio", "std::fs", "reqwest"] {
                 assert!(!text.contains(word), "{} has {word}", path.display());

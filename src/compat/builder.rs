@@ -2,10 +2,10 @@
 
 use std::marker::PhantomData;
 
-use crate::cloud::Cloud;
-use crate::cluster::{Droplet, Image};
-use crate::setup::{Cluster, ClusterBuilder, Proposal, SetupError};
-use crate::worker::cancelled_by;
+use crate::control::setup::{Cluster, ClusterBuilder, Proposal, SetupError};
+use crate::control::worker::cancelled_by;
+use crate::io::cloud::Cloud;
+use crate::model::cluster::{Droplet, Image};
 
 pub struct Builder<'a, C>(ClusterBuilder<'a>, PhantomData<&'a C>);
 

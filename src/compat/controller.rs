@@ -4,14 +4,14 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cloud::{Cloud, CloudError};
-use crate::cluster::{ClusterSpec, Metric, Observation, Series};
-use crate::journal::JournalWriter;
-use crate::observe::Samples;
-use crate::policy::Policy;
-use crate::release::Deployment;
-use crate::scaling::{Nonces, Operation, OperationState, Reporter};
-use crate::worker::{ClusterController, Driver, Evaluation, ReleaseEnd, cancelled_by};
+use crate::control::journal::JournalWriter;
+use crate::control::observe::Samples;
+use crate::control::scaling::{Nonces, Operation, OperationState, Reporter};
+use crate::control::worker::{ClusterController, Driver, Evaluation, ReleaseEnd, cancelled_by};
+use crate::io::cloud::{Cloud, CloudError};
+use crate::model::cluster::{ClusterSpec, Metric, Observation, Series};
+use crate::model::policy::Policy;
+use crate::model::release::Deployment;
 
 pub struct Controller<C>(ClusterController, PhantomData<Arc<C>>);
 

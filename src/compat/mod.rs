@@ -10,10 +10,10 @@ pub use controller::Controller;
 pub use observer::{Observer, read_past_traffic};
 pub use scaler::{Scaler, delete_tags};
 
-use crate::cluster::ClusterSpec;
-use crate::next::{Attempts, Goal, Next, due_order, next, release_order};
-use crate::scaling::{Change, Operation, Plan};
-use crate::worker::Evaluation;
+use crate::control::next::{Attempts, Goal, Next, due_order, next, release_order};
+use crate::control::scaling::{Change, Operation, Plan};
+use crate::control::worker::Evaluation;
+use crate::model::cluster::ClusterSpec;
 
 impl Evaluation {
     /// Returns the operation that autoscaling runs now. Unfinished operations come first, but not during a pause or backoff.

@@ -4,9 +4,9 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cloud::{Cloud, CloudError};
-use crate::cluster::{ClusterSpec, Metric, Observation, Series};
-use crate::observe::{ClusterObserver, MetricSelection, PastTraffic, Samples, read_traffic};
+use crate::control::observe::{ClusterObserver, MetricSelection, PastTraffic, Samples, read_traffic};
+use crate::io::cloud::{Cloud, CloudError};
+use crate::model::cluster::{ClusterSpec, Metric, Observation, Series};
 
 /// Reads one cluster repeatedly.
 pub struct Observer<C>(pub(super) ClusterObserver, PhantomData<Arc<C>>);

@@ -5,10 +5,10 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use super::Observer;
-use crate::cloud::{Cloud, CloudError};
-use crate::cluster::ClusterSpec;
-use crate::policy::Policy;
-use crate::scaling::{ClusterScaler, Nonces, Operation, OperationState, Order, Reporter, delete_each_tag};
+use crate::control::scaling::{ClusterScaler, Nonces, Operation, OperationState, Order, Reporter, delete_each_tag};
+use crate::io::cloud::{Cloud, CloudError};
+use crate::model::cluster::ClusterSpec;
+use crate::model::policy::Policy;
 
 pub struct Scaler<C>(ClusterScaler, PhantomData<Arc<C>>);
 

@@ -13,12 +13,12 @@ use super::input::{Input, Setting};
 use super::logs::log_source;
 use super::policy::{check_policy, read_policy};
 use super::release::read_release;
-use crate::cluster::{
+use crate::io::hook::CloneHooks;
+use crate::model::cluster::{
     CloneSpec, ClusterSpec, MAX_TAG_LENGTH, Metric, Timing, check_prefix, clone_number, format_duration,
     is_reserved_tag, ownership_tag,
 };
-use crate::hook::CloneHooks;
-use crate::policy::{ForecastMode, Policy};
+use crate::model::policy::{ForecastMode, Policy};
 
 /// The most bytes that DigitalOcean accepts as user data.
 const MAX_USER_DATA_BYTES: u64 = 64 * 1024;

@@ -9,7 +9,7 @@ use super::env_file::unquote;
 use super::environment::Environment;
 use super::file::read_text;
 use super::load::MAX_FILE_BYTES;
-use crate::suggest::did_you_mean;
+use crate::util::suggest::did_you_mean;
 
 pub const DEFAULT_CONTEXT: &str = "default";
 

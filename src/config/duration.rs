@@ -47,7 +47,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::cluster::format_duration;
+    use crate::model::cluster::format_duration;
 
     #[test]
     fn common_notations_are_parsed() {

@@ -9,7 +9,7 @@ use directories::BaseDirs;
 use super::env_file::{parse_env_file, unquote};
 use super::file::read_text;
 use super::load::{MAX_FILE_BYTES, fields};
-use crate::cloud::TOKEN_VARIABLES;
+use crate::io::cloud::TOKEN_VARIABLES;
 
 /// Environment variables and the user's folders.
 #[derive(Clone, Default)]

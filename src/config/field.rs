@@ -8,9 +8,9 @@ use toml::Value;
 
 use super::duration::parse_duration;
 use super::renamed::current_value;
-use crate::cluster::{Metric, Unit, format_duration};
-use crate::keymap::Key;
-use crate::suggest::did_you_mean;
+use crate::config::keymap::Key;
+use crate::model::cluster::{Metric, Unit, format_duration};
+use crate::util::suggest::did_you_mean;
 
 /// A table of the configuration file.
 #[derive(Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::permissions::refuse_if_writable;
 use super::problem::{Origin, Place};
-use crate::sandbox::explain_io;
+use crate::util::sandbox::explain_io;
 
 /// Reads a text file that no other user can change. The limit also protects against devices that never end.
 pub fn read_text(path: &Path, max_bytes: u64) -> Result<String, String> {

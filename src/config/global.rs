@@ -9,11 +9,11 @@ use super::input::Input;
 use super::load::Config;
 use super::notify::notify;
 use super::renamed::{MergedAction, current_value, merged_actions};
-use crate::cloud::digitalocean::{ApiUrl, ApiUrlError};
-use crate::column::Column;
-use crate::keymap::{KeyOverride, Keymap};
-use crate::ssh::{AddressChoice, Ssh};
-use crate::suggest::did_you_mean;
+use crate::config::column::Column;
+use crate::config::keymap::{KeyOverride, Keymap};
+use crate::io::cloud::digitalocean::{ApiUrl, ApiUrlError};
+use crate::io::ssh::{AddressChoice, Ssh};
+use crate::util::suggest::did_you_mean;
 
 const API_URL_VARIABLE: &str = "DIGITALOCEAN_API_URL";
 

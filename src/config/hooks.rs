@@ -9,8 +9,8 @@ use super::cluster::{CLONE, DAY, seconds};
 use super::field::{Field, duration};
 use super::input::Input;
 use super::program::{locate_program, parse_program};
-use crate::cluster::{CloneSpec, format_duration};
-use crate::hook::{CloneHooks, HookCommand, Preparation};
+use crate::io::hook::{CloneHooks, HookCommand, Preparation};
+use crate::model::cluster::{CloneSpec, format_duration};
 
 /// What `CloneSpec` has of the programs.
 pub struct ClonePrograms {

@@ -11,7 +11,7 @@ use super::environment::Environment;
 use super::field::{Fallback, Field, FieldInfo, Section};
 use super::file::SourceFile;
 use super::problem::{ConfigError, Origin};
-use crate::cluster::format_duration;
+use crate::model::cluster::format_duration;
 
 /// A value and its origin, as `info` shows them.
 #[derive(Debug, Clone, PartialEq, Serialize)]

@@ -18,12 +18,12 @@ use super::problem::{ConfigError, ConfigErrors, Origin};
 use super::program::locate_program;
 use super::renamed::rename_settings;
 use super::structure;
-use crate::cloud::digitalocean::ApiUrl;
-use crate::column::Column;
-use crate::hook::CloneHooks;
-use crate::keymap::Keymap;
-use crate::ssh::Ssh;
-use crate::suggest::did_you_mean;
+use crate::config::column::Column;
+use crate::config::keymap::Keymap;
+use crate::io::cloud::digitalocean::ApiUrl;
+use crate::io::hook::CloneHooks;
+use crate::io::ssh::Ssh;
+use crate::util::suggest::did_you_mean;
 
 pub const MAX_FILE_BYTES: u64 = 1024 * 1024;
 

@@ -3,8 +3,8 @@
 use toml::{Table, Value};
 
 use super::field::{Field, is_name};
-use crate::cluster::LogSource;
-use crate::suggest::did_you_mean;
+use crate::model::cluster::LogSource;
+use crate::util::suggest::did_you_mean;
 
 pub fn log_source(name: &'static str) -> Field<LogSource> {
     Field::new(name, "a table with either `units`, `files` or `command`", |value| parse(value))

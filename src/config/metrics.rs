@@ -10,9 +10,9 @@ use super::cluster::CLUSTER;
 use super::field::{Field, to_number, to_text};
 use super::input::Input;
 use super::program::{locate_program, parse_program};
-use crate::cloud::digitalocean::is_loopback;
-use crate::cluster::{Metric, MetricOrigin, OwnKind, ServerAccess};
-use crate::suggest::did_you_mean;
+use crate::io::cloud::digitalocean::is_loopback;
+use crate::model::cluster::{Metric, MetricOrigin, OwnKind, ServerAccess};
+use crate::util::suggest::did_you_mean;
 
 const KINDS: [(&str, OwnKind); 3] =
     [("per_droplet", OwnKind::Total), ("average", OwnKind::Average), ("latency", OwnKind::Latency)];

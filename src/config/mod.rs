@@ -7,6 +7,7 @@
 //! change or read a file.
 
 mod cluster;
+pub(crate) mod column;
 mod doctl;
 mod duration;
 mod env_file;
@@ -18,6 +19,7 @@ mod flags;
 mod global;
 mod hooks;
 mod input;
+pub(crate) mod keymap;
 mod load;
 mod logs;
 mod metrics;

@@ -7,7 +7,7 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan, ZonedDateTime};
 
 use super::parse_duration;
-use crate::zone::split_zone;
+use crate::util::zone::split_zone;
 
 /// A time as a person has written it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use toml::Value;
 
-use crate::cluster::format_duration;
-use crate::policy::{Policy, Thresholds};
+use crate::model::cluster::format_duration;
+use crate::model::policy::{Policy, Thresholds};
 
 const HEAD: &str = "\
 # Configuration of dropscale. `dropscale init --print` shows all settings. Do not store the API token here.
@@ -116,8 +116,8 @@ fn key(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::Metric;
     use crate::config::parse_str;
+    use crate::model::cluster::Metric;
 
     fn cluster(name: &str) -> NewCluster {
         NewCluster {

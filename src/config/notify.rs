@@ -7,9 +7,9 @@ use toml::{Table, Value};
 
 use super::field::{Field, tables};
 use super::program::parse_program;
-use crate::cloud::digitalocean::is_loopback;
-use crate::hook::program_name;
-use crate::suggest::did_you_mean;
+use crate::io::cloud::digitalocean::is_loopback;
+use crate::io::hook::program_name;
+use crate::util::suggest::did_you_mean;
 
 /// An event that a user can be notified of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -12,8 +12,8 @@ use super::input::Input;
 use super::metrics::read_metrics;
 use super::problem::Origin;
 use super::schedule::{schedule, time_zone};
-use crate::cluster::{Metric, Timing, Unit};
-use crate::policy::{ForecastMode, Policy, ScalingMode, Schedule, Thresholds};
+use crate::model::cluster::{Metric, Timing, Unit};
+use crate::model::policy::{ForecastMode, Policy, ScalingMode, Schedule, Thresholds};
 
 static TARGET: Section = Section {
     name: "target",

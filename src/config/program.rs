@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use toml::Value;
 
-use crate::hook::is_executable;
+use crate::io::hook::is_executable;
 
 /// Parses a program, or a list of a program and its arguments.
 pub fn parse_program(value: &Value) -> Option<Vec<String>> {

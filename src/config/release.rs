@@ -2,7 +2,7 @@
 
 use super::field::{Section, flag, number_or_off, percent_or_off};
 use super::input::Input;
-use crate::policy::ReleasePolicy;
+use crate::model::policy::ReleasePolicy;
 
 static RELEASE: Section =
     Section { name: "release", in_cluster: true, doc: "How `dropscale deploy` works. docs/releasing.md explains it." };

@@ -1,7 +1,7 @@
 //! The loaders for other programs. They refuse the settings that [`Config`] cannot hold: a hook must never load as none.
 
 use super::{Config, ConfigError, ConfigErrors, Environment, Flags, ProgramConfig};
-use crate::hook::CloneHooks;
+use crate::io::hook::CloneHooks;
 
 /// Loads the configuration. Flags override environment variables, and these override the file.
 pub fn load(flags: &Flags, environment: &Environment) -> Result<Config, ConfigErrors> {

@@ -5,7 +5,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::structure::child_path;
-use crate::keymap::KeyContext;
+use crate::config::keymap::KeyContext;
 
 /// Where a name is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use toml::Value;
 
 use super::field::{Field, parsed, tables};
 use super::moment::{parse_date_time, parse_time_of_day};
-use crate::policy::{ScheduleEntry, SchedulePeriod};
-use crate::suggest::did_you_mean;
+use crate::model::policy::{ScheduleEntry, SchedulePeriod};
+use crate::util::suggest::did_you_mean;
 
 const DAYS: [(&str, Weekday); 7] = [
     ("Mon", Weekday::Monday),

@@ -8,7 +8,7 @@ use super::input::Input;
 use super::load::fields;
 use super::problem::ConfigError;
 use super::renamed::merged_actions;
-use crate::suggest::did_you_mean;
+use crate::util::suggest::did_you_mean;
 
 /// The table of key bindings.
 const KEYS: &str = "keys";

@@ -11,7 +11,7 @@ use super::environment::Environment;
 use super::file::read_text;
 use super::flags::Flags;
 use super::permissions::warn_if_readable;
-use crate::cloud::TOKEN_VARIABLES;
+use crate::io::cloud::TOKEN_VARIABLES;
 
 const MAX_TOKEN_BYTES: u64 = 4096;
 

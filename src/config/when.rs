@@ -6,8 +6,8 @@ use jiff::{Timestamp, ToSpan};
 
 use super::moment::parse_time_of_day;
 use super::{Moment, parse_duration};
-use crate::cluster::format_duration;
-use crate::zone::split_zone;
+use crate::model::cluster::format_duration;
+use crate::util::zone::split_zone;
 
 const MAX_LENGTH: usize = 100;
 /// February 29 can be this many days away.

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use tokio::time::Instant;
 
-use crate::cloud::Clock;
+use crate::io::cloud::Clock;
 
 /// A clock that follows tokio's time, which tests can pause and advance.
 #[derive(Debug, Clone, Copy)]

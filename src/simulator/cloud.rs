@@ -8,15 +8,15 @@ use futures::future;
 
 use super::convert::{to_droplet, to_droplet_action, to_image, to_invoice_item, to_load_balancer, to_series, to_size};
 use super::{ApiError, ApiFault, SharedWorld, State, World, droplet, size, world};
-use crate::cloud::{
+use crate::io::cloud::{
     Account, ActionId, Clock, Cloud, CloudError, CloudErrorKind, DropletAction, NewDroplet, NewLoadBalancer,
     RebootMethod, RecentRequests, Result, ServerClock, TagSummary, Usage, Window,
 };
-use crate::cluster::{
+use crate::io::hook::{Hooks, Processes};
+use crate::model::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId,
     LoadBalancerSeries, Pool, PoolEvent, Size,
 };
-use crate::hook::{Hooks, Processes};
 
 /// The API's maximum.
 const DROPLETS_PER_PAGE: usize = 200;

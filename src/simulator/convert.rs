@@ -4,8 +4,8 @@ use jiff::Timestamp;
 
 use super::balancer::PROJECT;
 use super::{Balancer, LabelledSamples, State, World, droplet, size, world};
-use crate::cloud::{ActionId, ActionStatus, DropletAction};
-use crate::cluster::{
+use crate::io::cloud::{ActionId, ActionStatus, DropletAction};
+use crate::model::cluster::{
     Address, Droplet, DropletId, DropletStatus, HealthCheck, Image, InvoiceItem, LabelledSeries, LoadBalancer,
     LoadBalancerId, Membership, Price, Sample, Size,
 };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cloud::{CloudError, CloudErrorKind};
+use crate::io::cloud::{CloudError, CloudErrorKind};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApiError {

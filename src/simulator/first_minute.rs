@@ -13,9 +13,9 @@ use futures::future::{BoxFuture, pending};
 use tokio::time::{sleep, timeout};
 
 use super::SharedWorld;
-use crate::cluster::{Droplet, DropletId, Nonce};
-use crate::hook::{CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, WAIT_FOR_CLOUD_INIT};
-use crate::ssh::{LoginPauses, Purpose, SshError};
+use crate::io::hook::{CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, WAIT_FOR_CLOUD_INIT};
+use crate::io::ssh::{LoginPauses, Purpose, SshError};
+use crate::model::cluster::{Droplet, DropletId, Nonce};
 
 /// The exit code of apt while another program has its lock.
 const LOCKED: i32 = 100;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::ApiError;
-use crate::cloud::Usage;
+use crate::io::cloud::Usage;
 
 const HOUR_MS: i64 = 3_600_000;
 const MINUTE_MS: i64 = 60_000;

@@ -7,9 +7,9 @@ use futures::future::BoxFuture;
 
 use super::logs::value_at;
 use super::{Droplet, SharedWorld, World};
-use crate::cluster::{self, DropletSeries};
-use crate::live::{Disk, Gauge, KEPT_S, LiveSample, LiveSink, LiveSource, ProgramUsage, SCAN_INTERVAL_S, Scan};
-use crate::ssh::SshError;
+use crate::io::live::{Disk, Gauge, KEPT_S, LiveSample, LiveSink, LiveSource, ProgramUsage, SCAN_INTERVAL_S, Scan};
+use crate::io::ssh::SshError;
+use crate::model::cluster::{self, DropletSeries};
 
 /// Name, processes, share of the work, and MiB.
 const PROGRAMS: [(&str, u32, f64, u32); 9] = [

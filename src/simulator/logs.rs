@@ -10,9 +10,9 @@ use jiff::Timestamp;
 use tokio::time::sleep;
 
 use super::{LabelledSamples, SharedWorld, World};
-use crate::cluster::{self, DropletSeries, LoadBalancerSeries};
-use crate::logs::{LogEnd, LogLine, LogNotice, LogOrigin, LogQuery, LogReader, LogReport, LogSink, Severity};
-use crate::text::contains_ignoring_case;
+use crate::io::logs::{LogEnd, LogLine, LogNotice, LogOrigin, LogQuery, LogReader, LogReport, LogSink, Severity};
+use crate::model::cluster::{self, DropletSeries, LoadBalancerSeries};
+use crate::util::text::contains_ignoring_case;
 
 const REQUESTS: [&str; 6] =
     ["GET /", "GET /products?page=3", "GET /cart", "GET /search?q=kettle", "POST /login", "POST /checkout"];

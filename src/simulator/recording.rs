@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-use crate::cluster::{Sample, elapsed};
-use crate::trace::{self, TraceOptions};
+use crate::io::trace::{self, TraceOptions};
+use crate::model::cluster::{Sample, elapsed};
 
 /// A recorded trace, in any format that `backtest --trace` reads. Without times, each row has the requests of a minute.
 #[derive(Debug, Clone, PartialEq, Deserialize)]

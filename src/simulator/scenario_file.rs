@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::{Scenario, size};
-use crate::cluster::{CloneSpec, ClusterSpec, LogSource, Timing};
+use crate::model::cluster::{CloneSpec, ClusterSpec, LogSource, Timing};
 
 #[derive(Debug, thiserror::Error)]
 pub enum ScenarioError {
@@ -65,7 +65,7 @@ impl Scenario {
     }
 
     pub fn load(path: &Path) -> Result<Self, ScenarioError> {
-        let text = crate::input::read_small_file(path)
+        let text = crate::util::input::read_small_file(path)
             .map_err(|error| ScenarioError::Unreadable { path: path.to_owned(), error })?;
         let scenario = Self::parse(&text, &path.display().to_string())?;
         Ok(Self { folder: path.parent().map(Path::to_owned), ..scenario })

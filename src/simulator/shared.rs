@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::{Scenario, ScenarioError, World};
-use crate::cloud::Clock;
+use crate::io::cloud::Clock;
 
 /// A shared world and its clock.
 #[derive(Clone)]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use super::balancer::Traffic;
 use super::machine::{CPU_MODES, Snapshot};
-use crate::cluster::{DropletSeries, LoadBalancerSeries};
+use crate::model::cluster::{DropletSeries, LoadBalancerSeries};
 
 /// A response has at most about this many samples.
 const MAX_SAMPLES: i64 = 400;

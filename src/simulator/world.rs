@@ -25,7 +25,7 @@ use super::limits::{LimitHeaders, Limits};
 use super::telemetry::Telemetry;
 use super::workload::Workload;
 use super::{ApiError, Scenario};
-use crate::cloud::{ActionStatus, Usage};
+use crate::io::cloud::{ActionStatus, Usage};
 
 pub const DISTRIBUTION: &str = "Ubuntu";
 /// The tag of the droplets in the Autoscale Pool.

@@ -28,10 +28,10 @@ use super::mouse::Pointer;
 use super::replay_feed::RecordedPast;
 use super::tab::Tab;
 use super::view::{Context, Settings, Targets, Task, View};
-use crate::cluster::DropletId;
-use crate::keymap::KeyAction;
-use crate::scaling::Order;
-use crate::worker::{AppState, ClusterState, Command};
+use crate::config::keymap::KeyAction;
+use crate::control::scaling::Order;
+use crate::control::worker::{AppState, ClusterState, Command};
+use crate::model::cluster::DropletId;
 
 /// What all views see.
 struct AppShared {

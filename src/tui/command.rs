@@ -6,14 +6,14 @@ use jiff::Timestamp;
 
 use super::tab::Tab;
 use super::view::Context;
-use crate::cloud::RebootMethod;
-use crate::cluster::{DropletId, Observation, Pause, TemporaryLimits, elapsed, plural};
+use crate::config::keymap::{KeyAction, KeyContext};
 use crate::config::{TimeUse, When};
-use crate::keymap::{KeyAction, KeyContext};
-use crate::policy::Refusal;
-use crate::scaling::{Change, Deployment, Intent, Selection};
-use crate::suggest::did_you_mean;
-use crate::text::add_flags;
+use crate::control::scaling::{Change, Deployment, Intent, Selection};
+use crate::io::cloud::RebootMethod;
+use crate::model::cluster::{DropletId, Observation, Pause, TemporaryLimits, elapsed, plural};
+use crate::model::policy::Refusal;
+use crate::util::suggest::did_you_mean;
+use crate::util::text::add_flags;
 
 /// How long `pause` without a time lasts.
 const USUAL_PAUSE: Duration = Duration::from_secs(3600);

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use super::app::App;
 use super::view::{Context, Effect};
-use crate::cluster::{DropletId, DropletStatus, Image};
-use crate::findings::Level;
-use crate::keymap::{KeyAction, KeyContext};
-use crate::scaling::{Change, Deployment, Operation};
-use crate::worker::{Command, DemoCommand};
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::control::scaling::{Change, Deployment, Operation};
+use crate::control::worker::{Command, DemoCommand};
+use crate::model::cluster::{DropletId, DropletStatus, Image};
+use crate::model::findings::Level;
 
 /// The factor of one step of traffic.
 const STEP: f64 = 1.25;

@@ -17,13 +17,13 @@ use super::replay_feed::ReplayFeed;
 use super::terminal::{self, Control, TerminalSession, Tty, TuiError};
 use super::view::Task;
 use super::{App, Options, export};
-use crate::cluster::Droplet;
-use crate::findings::Level;
-use crate::logs::LogBatch;
-use crate::recording::Recorder;
-use crate::scaling::Order;
-use crate::ssh::retry_logins;
-use crate::worker::{AppState, Command};
+use crate::control::recording::Recorder;
+use crate::control::scaling::Order;
+use crate::control::worker::{AppState, Command};
+use crate::io::logs::LogBatch;
+use crate::io::ssh::retry_logins;
+use crate::model::cluster::Droplet;
+use crate::model::findings::Level;
 
 /// How the interface ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

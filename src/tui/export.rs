@@ -8,7 +8,7 @@ use std::path::Path;
 
 use serde_json::{Map, Value};
 
-use crate::text::clean;
+use crate::util::text::clean;
 
 /// How many names are tried if files already exist.
 const MAX_NAMES: u32 = 100;

@@ -10,15 +10,15 @@ use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use parts::{detail, events, fill_readings, history, member, observation, phase, policy, spec};
 
-use crate::cloud::{Clock, CloudErrorKind, Usage};
-use crate::cluster::{
+use crate::control::scaling::{CloneProgress, OperationKind, OperationState, Outcome, Phase};
+use crate::control::worker::{AppState, ClusterState, ConnectionState, PastMetrics};
+use crate::io::cloud::{Clock, CloudErrorKind, Usage};
+use crate::model::cluster::{
     ClusterSpec, DropletId, DropletStatus, Health, Marker, MassFailure, Nonce, Observation, OperationTag,
 };
-use crate::findings::{Finding, FindingKind, findings};
-use crate::policy::{Policy, decide};
-use crate::scaling::{CloneProgress, OperationKind, OperationState, Outcome, Phase};
+use crate::model::findings::{Finding, FindingKind, findings};
+use crate::model::policy::{Policy, decide};
 use crate::tui::{App, Colors, Options, Theme};
-use crate::worker::{AppState, ClusterState, ConnectionState, PastMetrics};
 
 /// The base droplet of every fixture.
 pub const BASE: DropletId = DropletId(1000);

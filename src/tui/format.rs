@@ -5,8 +5,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::cluster::{Bill, Cost, dollars, format_duration};
-pub use crate::text::{fit, fit_name};
+use crate::model::cluster::{Bill, Cost, dollars, format_duration};
+pub use crate::util::text::{fit, fit_name};
 
 /// Shown instead of an unknown value, which is never 0.
 pub const UNKNOWN: &str = "—";

@@ -11,9 +11,9 @@ use super::format::fit;
 use super::status::Status;
 use super::view::{Context, Hint, Target};
 use super::widgets::key_hint;
-use crate::findings::Level;
-use crate::keymap::{KeyAction, KeyContext};
-use crate::text::{clean, is_safe, to_ascii};
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::model::findings::Level;
+use crate::util::text::{clean, is_safe, to_ascii};
 
 /// The smallest terminal in which pages are readable.
 pub const MIN_SIZE: (u16, u16) = (50, 12);
@@ -125,7 +125,7 @@ mod tests {
         let text = |buffer: &Buffer| buffer.content.iter().map(|cell| cell.symbol().to_owned()).collect::<Vec<_>>();
         let mut ascii = buffer.clone();
         sanitize(&mut buffer, false);
-        assert!(text(&buffer).concat().chars().all(crate::text::is_safe));
+        assert!(text(&buffer).concat().chars().all(crate::util::text::is_safe));
         sanitize(&mut ascii, true);
         assert_eq!(text(&ascii)[1..4], ["*", " ", "#"]);
         assert!(text(&ascii).concat().is_ascii());

@@ -10,9 +10,9 @@ use super::status::{Status, stale_for};
 use super::tab::Tab;
 use super::view::{Context, Target};
 use super::widgets::live::live_status;
-use crate::cluster::GroupId;
-use crate::keymap::{KeyAction, KeyContext};
-use crate::worker::ConnectionState;
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::control::worker::ConnectionState;
+use crate::model::cluster::GroupId;
 
 /// The columns of a name at most.
 const MAX_NAME: usize = 20;

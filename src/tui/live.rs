@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 
 use jiff::Timestamp;
 
-use crate::cluster::DropletId;
-use crate::live::{Anomaly, KEPT_S, LiveBatch, Timeline, find_anomalies};
-use crate::worker::ClusterState;
+use crate::control::worker::ClusterState;
+use crate::io::live::{Anomaly, KEPT_S, LiveBatch, Timeline, find_anomalies};
+use crate::model::cluster::DropletId;
 
 /// The live samples of the selected cluster.
 pub struct Live {

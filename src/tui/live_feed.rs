@@ -8,9 +8,9 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
 
 use super::Options;
-use crate::cluster::{DropletId, Outliers};
-use crate::live::{KEPT_S, LiveBatch, Sampler};
-use crate::worker::AppState;
+use crate::control::worker::AppState;
+use crate::io::live::{KEPT_S, LiveBatch, Sampler};
+use crate::model::cluster::{DropletId, Outliers};
 
 /// The live samples that the interface needs.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,9 +6,9 @@ use std::{io, thread};
 use tokio::runtime::Builder;
 use tokio::sync::{mpsc, watch};
 
-use crate::cluster::{Droplet, DropletId, Outliers};
-use crate::logs::{Collector, LogBatch, LogQuery, LogReader};
-use crate::worker::AppState;
+use crate::control::worker::AppState;
+use crate::io::logs::{Collector, LogBatch, LogQuery, LogReader};
+use crate::model::cluster::{Droplet, DropletId, Outliers};
 
 /// The logs that the page needs.
 #[derive(Debug, Clone, PartialEq, Eq)]

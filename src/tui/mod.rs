@@ -45,8 +45,8 @@ pub use terminal::TuiError;
 pub use theme::{Colors, Theme, ThemeError};
 pub use view::Task;
 
-pub use crate::keymap::Keymap;
+pub use crate::config::keymap::Keymap;
 #[doc(hidden)]
-pub use crate::text::is_utf8;
+pub use crate::control::worker::cluster_flag;
 #[doc(hidden)]
-pub use crate::worker::cluster_flag;
+pub use crate::util::text::is_utf8;

@@ -7,7 +7,7 @@ use crossterm::event::{MouseButton, MouseEvent, MouseEventKind};
 
 use super::app::App;
 use super::view::Target;
-use crate::keymap::KeyAction;
+use crate::config::keymap::KeyAction;
 
 /// A click that follows another one this quickly is part of a double click, and confirms nothing.
 const DOUBLE_CLICK: Duration = Duration::from_millis(500);

@@ -9,13 +9,13 @@ use jiff::tz::TimeZone;
 use super::demo::DemoVersions;
 use super::terminal::Multiplexer;
 use super::{Colors, Theme};
-use crate::cloud::{Clock, SystemClock};
-use crate::column::Column;
-use crate::keymap::Keymap;
-use crate::live::LiveSource;
-use crate::logs::LogReader;
-use crate::ssh::Ssh;
-use crate::text::is_utf8;
+use crate::config::column::Column;
+use crate::config::keymap::Keymap;
+use crate::io::cloud::{Clock, SystemClock};
+use crate::io::live::LiveSource;
+use crate::io::logs::LogReader;
+use crate::io::ssh::Ssh;
+use crate::util::text::is_utf8;
 
 #[derive(Clone)]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::cluster::plural;
-use crate::journal::{self, SERVICE_FOLDER};
-use crate::live::LiveBatch;
-use crate::recording::{Playback, RecordedPeriod, Recorder, RecordingKey, read_live};
-use crate::worker::{AppState, PastMetrics};
+use crate::control::journal::{self, SERVICE_FOLDER};
+use crate::control::recording::{Playback, RecordedPeriod, Recorder, RecordingKey, read_live};
+use crate::control::worker::{AppState, PastMetrics};
+use crate::io::live::LiveBatch;
+use crate::model::cluster::plural;
 
 /// How often the files are checked for new lines.
 const INTERVAL: Duration = Duration::from_secs(2);

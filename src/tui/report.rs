@@ -7,10 +7,10 @@ use jiff::Timestamp;
 use super::format::date;
 use super::view::Context;
 use super::widgets::{Period, visible_lanes};
-use crate::cluster::Metric;
-use crate::recording::{Lane, LaneState, Playback};
-use crate::text::clean;
-use crate::worker::Event;
+use crate::control::recording::{Lane, LaneState, Playback};
+use crate::control::worker::Event;
+use crate::model::cluster::Metric;
+use crate::util::text::clean;
 
 pub fn markdown<'a>(context: &Context, events: impl DoubleEndedIterator<Item = &'a Event>) -> String {
     let (period, time) = (Period::new(context), |at| date(at, &context.options.zone));

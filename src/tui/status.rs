@@ -7,12 +7,12 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::Span;
 
 use super::Theme;
-use crate::cloud::CloudErrorKind;
-use crate::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
-use crate::findings::{Level, group_findings};
-use crate::policy::{Decision, Refusal, ScalingAction};
-use crate::scaling::Phase;
-use crate::worker::{ClusterState, ConnectionState};
+use crate::control::scaling::Phase;
+use crate::control::worker::{ClusterState, ConnectionState};
+use crate::io::cloud::CloudErrorKind;
+use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
+use crate::model::findings::{Level, group_findings};
+use crate::model::policy::{Decision, Refusal, ScalingAction};
 
 /// A state in one or two words, with a symbol, so that the colour is not the only sign.
 #[derive(Debug, Clone, PartialEq, Eq)]

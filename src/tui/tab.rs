@@ -1,6 +1,6 @@
 //! The tabs of a cluster, and the two above all clusters.
 
-use crate::keymap::KeyAction;
+use crate::config::keymap::KeyAction;
 
 /// A page in the header. One replaces the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -7,10 +7,10 @@ use ratatui::style::{Color, Modifier, Style};
 use serde::Deserialize;
 
 use super::style;
-use crate::cluster::{Busy, Metric};
-use crate::findings::Level;
-use crate::policy::Policy;
-use crate::suggest::did_you_mean;
+use crate::model::cluster::{Busy, Metric};
+use crate::model::findings::Level;
+use crate::model::policy::Policy;
+use crate::util::suggest::did_you_mean;
 
 /// The number of colours that a terminal supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -167,8 +167,8 @@ impl Theme {
 
     pub fn load(path: &Path) -> Result<Self, ThemeError> {
         let name = || path.display().to_string();
-        let text =
-            crate::input::read_small_file(path).map_err(|error| ThemeError::Unreadable { path: name(), error })?;
+        let text = crate::util::input::read_small_file(path)
+            .map_err(|error| ThemeError::Unreadable { path: name(), error })?;
         toml::from_str(&text).map_err(|error| ThemeError::Invalid { path: name(), error })
     }
 
@@ -251,7 +251,7 @@ impl MetricLimits {
     pub fn new(metric: Metric, policy: &Policy) -> Self {
         let target = policy.targets.get(&metric).copied();
         let threshold =
-            |all: &crate::policy::Thresholds| all.get(&metric).copied().filter(|_| policy.targets.is_empty());
+            |all: &crate::model::policy::Thresholds| all.get(&metric).copied().filter(|_| policy.targets.is_empty());
         let up = match metric {
             Metric::Errors => policy.warn_errors,
             Metric::Disk => policy.warn_disk,
@@ -291,7 +291,7 @@ impl MetricLimits {
             Busy::High => self.limit(),
             Busy::Low => self.down.or(self.limit()),
         };
-        let is_percent = self.metric.unit() == crate::cluster::Unit::Percent;
+        let is_percent = self.metric.unit() == crate::model::cluster::Unit::Percent;
         let top = match limit {
             _ if self.metric == Metric::Errors => (highest * 1.15).max(limit.unwrap_or(1.0) * 1.35),
             // A single peak must not flatten the rest.

@@ -17,14 +17,14 @@ use super::log_feed::LogRequest;
 use super::replay_feed::RecordedPast;
 use super::tab::Tab;
 use super::{Options, Theme};
-use crate::cluster::{Droplet, DropletId, Member, Metric};
-use crate::column::{self, Column};
-use crate::findings::Level;
-use crate::keymap::{KeyAction, KeyContext};
-use crate::logs::LogBatch;
-use crate::scaling::Order;
-use crate::text::capitalize;
-use crate::worker::{AppState, ClusterState, Command, cluster_flag};
+use crate::config::column::{self, Column};
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::control::scaling::Order;
+use crate::control::worker::{AppState, ClusterState, Command, cluster_flag};
+use crate::io::logs::LogBatch;
+use crate::model::cluster::{Droplet, DropletId, Member, Metric};
+use crate::model::findings::Level;
+use crate::util::text::capitalize;
 
 /// A page or an overlay.
 pub trait View {

@@ -39,7 +39,8 @@ fn each_path_and_each_test_that_the_manual_names_exists() {
         ["fn", "struct", "enum", "trait", "const", "type"].iter().any(|kind| code.contains(&format!("{kind} {name}")))
     };
     let is_module = |path: &str| {
-        let files = ["src", "tests"].map(|root| project(root).join(path.replace("::", "/")));
+        let roots = ["src", "src/util", "src/model", "src/io", "src/config", "src/control", "src/app", "tests"];
+        let files = roots.map(|root| project(root).join(path.replace("::", "/")));
         files.iter().any(|file| file.is_dir() || file.with_extension("rs").exists())
     };
     let mut missing = Vec::new();

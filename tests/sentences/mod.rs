@@ -18,15 +18,15 @@ const MINUTES: Duration = Duration::from_secs(200);
 
 /// The enums whose variants all need an example, each with its file.
 const ENUMS: [(&str, &str); 9] = [
-    ("Reason", include_str!("../../src/policy/decision.rs")),
-    ("Refusal", include_str!("../../src/policy/refusal.rs")),
-    ("NotRemovable", include_str!("../../src/policy/refusal.rs")),
-    ("NotChanged", include_str!("../../src/policy/refusal.rs")),
-    ("NotReleased", include_str!("../../src/policy/refusal.rs")),
-    ("EventKind", include_str!("../../src/worker/event.rs")),
-    ("FindingKind", include_str!("../../src/findings/kind.rs")),
-    ("ReleaseFinding", include_str!("../../src/findings/release.rs")),
-    ("Problem", include_str!("../../src/cluster/problem.rs")),
+    ("Reason", include_str!("../../src/model/policy/decision.rs")),
+    ("Refusal", include_str!("../../src/model/policy/refusal.rs")),
+    ("NotRemovable", include_str!("../../src/model/policy/refusal.rs")),
+    ("NotChanged", include_str!("../../src/model/policy/refusal.rs")),
+    ("NotReleased", include_str!("../../src/model/policy/refusal.rs")),
+    ("EventKind", include_str!("../../src/control/worker/event.rs")),
+    ("FindingKind", include_str!("../../src/model/findings/kind.rs")),
+    ("ReleaseFinding", include_str!("../../src/model/findings/release.rs")),
+    ("Problem", include_str!("../../src/model/cluster/problem.rs")),
 ];
 
 /// Only a running release can make it. Its words are those of a refusal.

@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::cloud::ActionStatus;
-use crate::cluster::{Firewall, Metric, Pool, PoolEvent};
+use crate::io::cloud::ActionStatus;
+use crate::model::cluster::{Firewall, Metric, Pool, PoolEvent};
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::NETMASK;
 use crate::simulator::size::SIZES;

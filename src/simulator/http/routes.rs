@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use super::documents;
 use super::request::{NO_CONTENT, Request, Response, parse_id};
-use crate::cloud::{NewDroplet, NewLoadBalancer, RebootMethod};
-use crate::cluster::{DropletSeries, LoadBalancerSeries};
+use crate::io::cloud::{NewDroplet, NewLoadBalancer, RebootMethod};
+use crate::model::cluster::{DropletSeries, LoadBalancerSeries};
 use crate::simulator::size::SIZES;
 use crate::simulator::{ApiError, Droplet, LabelledSamples, World};
 

@@ -2,8 +2,8 @@
 
 use super::droplets::DEFAULT_VPC;
 use super::{World, ms};
-use crate::cloud::NewLoadBalancer;
-use crate::cluster::MAX_MEMBERS_BY_ID;
+use crate::io::cloud::NewLoadBalancer;
+use crate::model::cluster::MAX_MEMBERS_BY_ID;
 use crate::simulator::{ApiError, Balancer};
 
 impl World {

@@ -7,14 +7,14 @@ use jiff::Timestamp;
 
 use super::invoice::FormerDroplet;
 use super::{Action, Flaw, POOL_TAG, World, ms};
-use crate::cloud::{ActionStatus, NewDroplet, RebootMethod};
-use crate::cluster::{DropletId, Firewall, Health, MAX_NEW_DROPLETS, Metric, Pool, PoolEvent};
+use crate::io::cloud::{ActionStatus, NewDroplet, RebootMethod};
+use crate::model::cluster::{DropletId, Firewall, Health, MAX_NEW_DROPLETS, Metric, Pool, PoolEvent};
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::{Blueprint, DEFAULT_PROJECT, Droplet, State};
 use crate::simulator::machine::Machine;
 use crate::simulator::scenario::FirewallConfig;
 use crate::simulator::{ApiError, size};
-use crate::sort::Sort;
+use crate::util::sort::Sort;
 
 /// How long the action of a shutdown without effect runs.
 const SHUTDOWN_WITHOUT_EFFECT: Duration = Duration::from_secs(300);

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use super::{World, ms};
-use crate::cluster::{DropletSeries, LoadBalancerSeries};
+use crate::model::cluster::{DropletSeries, LoadBalancerSeries};
 use crate::simulator::balancer::Traffic;
 use crate::simulator::droplet::Droplet;
 use crate::simulator::machine::Machine;

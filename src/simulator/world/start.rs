@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::droplets::DEFAULT_VPC;
 use super::{Flaw, Image, POOL_TAG, World, ms};
-use crate::cluster::ownership_tag;
+use crate::model::cluster::ownership_tag;
 use crate::simulator::balancer::{Balancer, Traffic};
 use crate::simulator::droplet::{Blueprint, State};
 use crate::simulator::limits::Limits;

@@ -3,12 +3,12 @@
 use std::mem;
 
 use super::{App, Page};
-use crate::cluster::DropletId;
+use crate::control::worker::Command;
+use crate::model::cluster::DropletId;
 use crate::tui::overlays::InitHint;
 use crate::tui::pages::{AccountPage, Overview};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Effect, Task};
-use crate::worker::Command;
 
 /// What is kept while the user looks at the account.
 #[derive(Default)]

@@ -6,11 +6,11 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 
 use super::{App, Page};
-use crate::keymap::{KeyAction, KeyContext};
-use crate::sort::Sort;
+use crate::config::keymap::{KeyAction, KeyContext};
 use crate::tui::frame;
 use crate::tui::header::draw_header;
 use crate::tui::view::{Context, Hint, Target};
+use crate::util::sort::Sort;
 
 impl App {
     pub fn draw(&mut self, frame: &mut Frame) {

@@ -1,10 +1,10 @@
 //! Does what views ask for, such as opening a page.
 
 use super::{App, Page};
-use crate::cluster::{DropletId, format_duration};
-use crate::findings::Level;
+use crate::control::worker::Command;
+use crate::model::cluster::{DropletId, format_duration};
+use crate::model::findings::Level;
 use crate::tui::view::{Effect, Task};
-use crate::worker::Command;
 
 impl App {
     pub(super) fn apply(&mut self, effects: Vec<Effect>) {

@@ -4,12 +4,12 @@ use crossterm::event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers, Mou
 use tui_input::InputRequest;
 
 use super::App;
-use crate::findings::Level;
-use crate::keymap::{KeyAction, KeyContext};
-use crate::text::clean;
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::model::findings::Level;
 use crate::tui::overlays::edit_request;
 use crate::tui::tab::Tab;
 use crate::tui::view::{Target, Task};
+use crate::util::text::clean;
 
 impl App {
     /// Handles input. Returns what the event loop has to do.

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use super::App;
-use crate::cluster::{DropletId, Role};
-use crate::findings::Level;
-use crate::keymap::KeyAction;
-use crate::scaling::OperationKind;
+use crate::config::keymap::KeyAction;
+use crate::control::scaling::OperationKind;
+use crate::control::worker::Command;
+use crate::model::cluster::{DropletId, Role};
+use crate::model::findings::Level;
 use crate::tui::overlays::{
     Confirm, Help, LimitsDialog, Question, SnapshotList, choose_copy, choose_export, confirm, palette, take_back,
 };
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, Settings, Task};
-use crate::worker::Command;
 
 impl App {
     /// What a key does unless the view in front handles it.

@@ -2,13 +2,13 @@
 
 use super::App;
 use super::past::Present;
-use crate::findings::Level;
-use crate::live::LiveBatch;
+use crate::control::worker::ClusterState;
+use crate::io::live::LiveBatch;
+use crate::model::findings::Level;
 use crate::tui::live::Live;
 use crate::tui::live_feed::LiveRequest;
 use crate::tui::tab::Tab;
 use crate::tui::view::{Effect, Task};
-use crate::worker::ClusterState;
 
 impl App {
     /// Adds the samples of some seconds.

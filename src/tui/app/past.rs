@@ -1,8 +1,8 @@
 //! Passes the recording to the pages, and plays its live samples.
 
 use super::App;
-use crate::cluster::DropletId;
-use crate::findings::Level;
+use crate::model::cluster::DropletId;
+use crate::model::findings::Level;
 use crate::tui::live::Live;
 use crate::tui::pages;
 use crate::tui::replay_feed::{RecordedPast, ReplayRequest};

@@ -1,9 +1,9 @@
 //! Moves between tabs. The first page stays open below the others, and only details open in front of a tab.
 
 use super::{App, Page};
-use crate::cluster::DropletId;
-use crate::keymap::KeyAction;
-use crate::logs::LogBatch;
+use crate::config::keymap::KeyAction;
+use crate::io::logs::LogBatch;
+use crate::model::cluster::DropletId;
 use crate::tui::header::Location;
 use crate::tui::pages::{self, LoginPage, LogsPage, Overview};
 use crate::tui::tab::Tab;

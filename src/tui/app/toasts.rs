@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::App;
-use crate::findings::Level;
+use crate::control::worker::{AppState, EventKind};
+use crate::model::findings::Level;
 use crate::tui::frame::Toast;
-use crate::worker::{AppState, EventKind};
 
 /// How long a message stays.
 const TOAST_DURATION: Duration = Duration::from_secs(6);
@@ -20,8 +20,8 @@ impl App {
         let least = if is_overview { Level::Warning } else { Level::Done };
         for (index, (cluster, before)) in latest.clusters.iter().zip(&before.clusters).enumerate() {
             let known = before.events.last().map(|event| event.id);
-            let is_new = |event: &&crate::worker::Event| known.is_none_or(|known| event.id > known);
-            let matters = |event: &&crate::worker::Event| {
+            let is_new = |event: &&crate::control::worker::Event| known.is_none_or(|known| event.id > known);
+            let matters = |event: &&crate::control::worker::Event| {
                 event.level() >= least || matches!(event.kind, EventKind::Autoscaling { .. })
             };
             for event in cluster.events.iter().filter(is_new).filter(matters) {

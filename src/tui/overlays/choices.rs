@@ -1,11 +1,11 @@
 //! The lists that users choose from.
 
 use super::{List, ListEntry};
-use crate::column::Column;
-use crate::findings::Level;
-use crate::text::capitalize;
+use crate::config::column::Column;
+use crate::model::findings::Level;
 use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Task};
+use crate::util::text::capitalize;
 
 /// The most bytes that are copied. Terminals ignore or cut off much longer texts.
 const MAX_COPIED_BYTES: usize = 8 * 1024;

@@ -9,16 +9,18 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Padding;
 
-use crate::cloud::ApiRequest;
-use crate::cluster::{DropletId, plural};
-use crate::findings::Level;
-use crate::keymap::{KeyAction, KeyContext};
-use crate::policy::{Refusal, ScalingAction};
-use crate::scaling::{Change, Intent, OperationKind, Order, Plan, PlannedDroplets, Selection, change_to_count};
-use crate::text::{add_flags, capitalize};
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::control::scaling::{
+    Change, Intent, OperationKind, Order, Plan, PlannedDroplets, Selection, change_to_count,
+};
+use crate::control::worker::{ClusterState, Command, ConnectionState};
+use crate::io::cloud::ApiRequest;
+use crate::model::cluster::{DropletId, plural};
+use crate::model::findings::Level;
+use crate::model::policy::{Refusal, ScalingAction};
 use crate::tui::view::{Context, Effect, Hint, Target, Task, View};
 use crate::tui::widgets::{RunningOperation, boxed_panel, overlay_area, scrollbar, scrolled_text, wrap};
-use crate::worker::{ClusterState, Command, ConnectionState};
+use crate::util::text::{add_flags, capitalize};
 
 /// After the plan has changed, it cannot be confirmed for this long.
 const TIME_TO_READ: Duration = Duration::from_secs(1);

@@ -4,13 +4,13 @@ use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::text::{Line, Span};
 
-use crate::cluster::DropletId;
-use crate::keymap::{KeyAction, KeyContext};
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::control::worker::Event;
+use crate::model::cluster::DropletId;
 use crate::tui::format::date;
 use crate::tui::pages::DropletPage;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{fact, text_overlay};
-use crate::worker::Event;
 
 /// An event with its full text.
 pub struct EventDetails {

@@ -8,7 +8,7 @@ use ratatui::text::Line;
 use ratatui::widgets::{Clear, Paragraph};
 use tui_input::{Input, InputRequest};
 
-use crate::keymap::{KeyAction, KeyContext};
+use crate::config::keymap::{KeyAction, KeyContext};
 use crate::tui::view::{Context, Effect, Hint, View};
 
 /// The text field in the last row.

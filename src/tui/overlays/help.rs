@@ -7,10 +7,10 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Padding, Paragraph};
 
 use super::palette::is_available;
-use crate::keymap::{Binding, KeyAction, KeyContext, MOUSE, MOUSE_TITLE};
-use crate::text::capitalize;
+use crate::config::keymap::{Binding, KeyAction, KeyContext, MOUSE, MOUSE_TITLE};
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{boxed_panel, overlay_area, scrollbar};
+use crate::util::text::capitalize;
 
 const SYMBOLS: [(&str, &str); 6] = [
     ("●", "healthy"),

@@ -4,8 +4,8 @@ use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::text::Line;
 
-use crate::cluster::DropletId;
-use crate::keymap::{KeyAction, KeyContext};
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::model::cluster::DropletId;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::account::{configured_cluster, init_line, savings_line};
 use crate::tui::widgets::text_overlay;

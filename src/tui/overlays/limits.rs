@@ -9,9 +9,9 @@ use tui_input::{Input, InputRequest};
 
 use super::filter::draw_input;
 use super::{Confirm, Question};
-use crate::cluster::TemporaryLimits;
-use crate::keymap::{KeyAction, KeyContext};
-use crate::scaling::Change;
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::control::scaling::Change;
+use crate::model::cluster::TemporaryLimits;
 use crate::tui::command::parse_limits;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{boxed_panel, overlay_area};

@@ -7,7 +7,7 @@ use tui_input::{Input, InputRequest};
 use unicode_width::UnicodeWidthStr;
 
 use super::filter::draw_input;
-use crate::keymap::{KeyAction, KeyContext};
+use crate::config::keymap::{KeyAction, KeyContext};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{RowSelection, boxed_panel, indented, overlay_area};
 

@@ -4,12 +4,12 @@ use ratatui::Frame;
 use ratatui::layout::Rect;
 use ratatui::text::Line;
 
-use crate::keymap::{KeyAction, KeyContext};
-use crate::logs::LogLine;
-use crate::text::clean;
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::io::logs::LogLine;
 use crate::tui::format::date;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{fact, text_overlay};
+use crate::util::text::clean;
 
 /// A line of a log with its full text.
 pub struct LineDetails {

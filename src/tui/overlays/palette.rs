@@ -2,9 +2,9 @@
 
 use super::choices::sortable;
 use super::{Confirm, List, ListEntry, Question};
-use crate::cluster::{elapsed, format_duration, plural};
-use crate::keymap::{Binding, KeyContext};
-use crate::scaling::{Change, Intent, Selection};
+use crate::config::keymap::{Binding, KeyContext};
+use crate::control::scaling::{Change, Intent, Selection};
+use crate::model::cluster::{elapsed, format_duration, plural};
 use crate::tui::command::{self, Request};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, LogScope, Settings};

@@ -8,15 +8,15 @@ use ratatui::layout::Rect;
 use tui_input::InputRequest;
 
 use super::{Confirm, List, ListEntry, Question};
-use crate::cluster::{Image, Observation, ReleaseState, elapsed};
-use crate::findings::Level;
-use crate::keymap::{KeyAction, KeyContext};
-use crate::policy::Refusal;
-use crate::scaling::{Change, Deployment, Order};
-use crate::sort::Sort;
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::control::scaling::{Change, Deployment, Order};
+use crate::control::worker::ClusterState;
+use crate::model::cluster::{Image, Observation, ReleaseState, elapsed};
+use crate::model::findings::Level;
+use crate::model::policy::Refusal;
 use crate::tui::format::age;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
-use crate::worker::ClusterState;
+use crate::util::sort::Sort;
 
 /// Asks whether to go back to the previous version.
 pub fn take_back(context: &Context) -> Vec<Effect> {

@@ -10,8 +10,8 @@ use ratatui::text::Line;
 use ratatui::widgets::Paragraph;
 
 use super::droplet::copyable_texts;
-use crate::cluster::{DropletId, Group, GroupId, Member};
-use crate::keymap::KeyAction;
+use crate::config::keymap::KeyAction;
+use crate::model::cluster::{DropletId, Group, GroupId, Member};
 use crate::tui::export::Records;
 use crate::tui::overlays::{Filter, choose_sorting};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};

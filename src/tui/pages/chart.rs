@@ -4,9 +4,9 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use serde_json::{Value as Json, json};
 
-use crate::cluster::Metric;
-use crate::keymap::KeyAction;
-use crate::policy::Vote;
+use crate::config::keymap::KeyAction;
+use crate::model::cluster::Metric;
+use crate::model::policy::Vote;
 use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{ChartSubject, Charts, TimeCursor, value};

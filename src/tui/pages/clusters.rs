@@ -7,14 +7,14 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Row, Table};
 use serde_json::json;
 
-use crate::cluster::{Metric, Observation};
-use crate::keymap::KeyAction;
+use crate::config::keymap::KeyAction;
+use crate::control::worker::ClusterState;
+use crate::model::cluster::{Metric, Observation};
 use crate::tui::export::Records;
 use crate::tui::format::{UNKNOWN, fit, monthly};
 use crate::tui::status::Status;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{Autoscaler, RowSelection, Value, draw_story, panel, rows_of};
-use crate::worker::ClusterState;
 
 pub struct ClustersPage {
     selection: RowSelection,

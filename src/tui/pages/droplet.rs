@@ -9,15 +9,15 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 use serde_json::json;
 
-use crate::cloud::ActionStatus;
-use crate::cluster::{
+use crate::config::keymap::KeyAction;
+use crate::control::scaling::{Intent, OperationKind};
+use crate::control::worker::{DropletDetail, FileSystem, Quantity};
+use crate::io::cloud::ActionStatus;
+use crate::io::live::LiveSample;
+use crate::model::cluster::{
     DropletId, LabelledSeries, Member, Metric, Role, Unit, dollars, elapsed, format_duration, is_reserved_tag,
 };
-use crate::findings::Level;
-use crate::keymap::KeyAction;
-use crate::live::LiveSample;
-use crate::scaling::{Intent, OperationKind};
-use crate::sort::Sort;
+use crate::model::findings::Level;
 use crate::tui::export::Records;
 use crate::tui::format::{UNKNOWN, age, date};
 use crate::tui::overlays::confirm;
@@ -28,7 +28,7 @@ use crate::tui::widgets::{
     Charts, draw_programs, droplet_metrics, fact, indented, panel, public_address, rows_of, scrollbar, scrolled_text,
     value,
 };
-use crate::worker::{DropletDetail, FileSystem, Quantity};
+use crate::util::sort::Sort;
 
 /// From this width on, the charts are beside the properties.
 const WIDE: u16 = 76;
@@ -56,7 +56,7 @@ pub fn copyable_texts(member: &Member) -> Vec<(&'static str, String)> {
         ("id", Some(droplet.id.to_string())),
         ("tags", Some(droplet.tags.join(",")).filter(|tags| !tags.is_empty())),
     ];
-    texts.into_iter().filter_map(|(label, text)| Some((label, crate::text::clean(&text?).into_owned()))).collect()
+    texts.into_iter().filter_map(|(label, text)| Some((label, crate::util::text::clean(&text?).into_owned()))).collect()
 }
 
 impl DropletPage {

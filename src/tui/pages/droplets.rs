@@ -4,8 +4,8 @@ use ratatui::Frame;
 use ratatui::layout::Rect;
 
 use super::droplet::{DropletPage, copyable_texts};
-use crate::cluster::DropletId;
-use crate::keymap::KeyAction;
+use crate::config::keymap::KeyAction;
+use crate::model::cluster::DropletId;
 use crate::tui::export::Records;
 use crate::tui::overlays::{Filter, choose_columns, choose_sorting};
 use crate::tui::view::{Context, Effect, Hint, Target, View};

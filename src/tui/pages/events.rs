@@ -13,10 +13,10 @@ use ratatui::widgets::{Block, Padding, Paragraph};
 use recorded::{all_events, subject};
 use serde_json::json;
 
-use crate::cluster::{DropletId, Metric, ScalingRecord};
-use crate::keymap::KeyAction;
-use crate::policy::ScalingAction;
-use crate::text::{add_flags, contains_ignoring_case};
+use crate::config::keymap::KeyAction;
+use crate::control::worker::{Event, EventKind};
+use crate::model::cluster::{DropletId, Metric, ScalingRecord};
+use crate::model::policy::ScalingAction;
 use crate::tui::export::Records;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::overlays::{EventDetails, Filter};
@@ -26,7 +26,7 @@ use crate::tui::widgets::{
     ChartSubject, Charts, RowSelection, TimeCursor, draw_lanes, draw_moment, note, panel, sample_near, value,
     visible_lanes, wrap,
 };
-use crate::worker::{Event, EventKind};
+use crate::util::text::{add_flags, contains_ignoring_case};
 
 pub struct EventsPage {
     selection: RowSelection,

@@ -5,9 +5,9 @@ use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::widgets::Paragraph;
 
 use super::droplets::DropletList;
-use crate::cluster::DropletId;
-use crate::keymap::KeyAction;
-use crate::live::Gauge;
+use crate::config::keymap::KeyAction;
+use crate::io::live::Gauge;
+use crate::model::cluster::DropletId;
 use crate::tui::export::Records;
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::live::{describe_coverage, draw_chart, move_in_time, notices, time_hints, zoom};

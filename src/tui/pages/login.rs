@@ -6,9 +6,9 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
-use crate::cluster::plural;
-use crate::keymap::{KeyAction, KeyContext};
-use crate::ssh::check_running;
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::io::ssh::check_running;
+use crate::model::cluster::plural;
 use crate::tui::format::date;
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};

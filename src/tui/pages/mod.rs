@@ -21,7 +21,7 @@ pub use overview::Overview;
 
 use super::tab::Tab;
 use super::view::{Context, View};
-use crate::cluster::DropletId;
+use crate::model::cluster::DropletId;
 
 /// Returns the page of a tab. The first page is always open, and the logs need a request.
 pub fn open(tab: Tab, context: &Context, selected: Option<DropletId>) -> Option<Box<dyn View>> {
@@ -39,8 +39,8 @@ pub fn open(tab: Tab, context: &Context, selected: Option<DropletId>) -> Option<
 mod tests {
     use std::sync::Arc;
 
-    use crate::cluster::Problem;
-    use crate::findings::{Finding, FindingKind};
+    use crate::model::cluster::Problem;
+    use crate::model::findings::{Finding, FindingKind};
     use crate::tui::fixtures::{self, Fixture};
     use crate::tui::widgets::Autoscaler;
     use crate::tui::{App, Options};

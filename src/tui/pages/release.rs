@@ -8,21 +8,21 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Padding, Paragraph};
 
 use super::events::draw_last_events;
-use crate::cluster::{
+use crate::config::keymap::{KeyAction, KeyContext};
+use crate::control::recording::LastWords;
+use crate::control::scaling::{CloneProgress, Deployment};
+use crate::control::worker::EventKind;
+use crate::model::cluster::{
     DropletId, Image, Member, Metric, Observation, Release, ReleaseKind, ReleaseState, Role, elapsed, format_duration,
     plural,
 };
-use crate::keymap::{KeyAction, KeyContext};
-use crate::recording::LastWords;
-use crate::release::{
+use crate::model::release::{
     NextStep, PastRelease, ReleaseProgress, Waiting, is_replaceable, release_batches, release_step_duration,
 };
-use crate::scaling::{CloneProgress, Deployment};
 use crate::tui::format::{UNKNOWN, age, fit};
 use crate::tui::overlays::describe_snapshots;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{ChartSubject, Charts, RunningOperation, indented, last_lines, panel, rows_of, value, wrap};
-use crate::worker::EventKind;
 
 /// The width of the first column, of the columns for both versions, and of their panel.
 const LABEL_WIDTH: usize = 14;
@@ -64,7 +64,7 @@ impl<'a> Comparison<'a> {
             ReleaseState::Trial | ReleaseState::Rejected => (&release.other, &release.in_use),
         };
         let renewed_at = observation.renewal().map(|record| record.at);
-        let state = |version: &crate::cluster::Version, is_new: bool| {
+        let state = |version: &crate::model::cluster::Version, is_new: bool| {
             let is_clone = |member: &&Member| {
                 let is_of_age = renewed_at.is_none_or(|at| (member.droplet.created_at >= at) == is_new);
                 is_of_age

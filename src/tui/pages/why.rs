@@ -8,17 +8,17 @@ use ratatui::text::{Line, Span};
 use serde_json::json;
 
 use super::events::event_line;
-use crate::cluster::format_duration;
-use crate::keymap::KeyAction;
-use crate::policy::target::droplets_at_target;
-use crate::policy::{Decision, Need, Policy, Refusal, Rule, Vote};
+use crate::config::keymap::KeyAction;
+use crate::control::worker::EventKind;
+use crate::model::cluster::format_duration;
+use crate::model::policy::target::droplets_at_target;
+use crate::model::policy::{Decision, Need, Policy, Refusal, Rule, Vote};
 use crate::tui::export::Records;
 use crate::tui::format::at_least;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{Autoscaler, ChartSubject, Charts, Value, fact, indented, scrollbar, scrolled_text};
-use crate::worker::EventKind;
 
 /// The columns before and after the bars.
 const LABEL_WIDTH: usize = 26;

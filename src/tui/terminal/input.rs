@@ -63,7 +63,7 @@ mod tests {
     use proptest::sample::select;
 
     use super::*;
-    use crate::keymap::Key;
+    use crate::config::keymap::Key;
 
     /// As xterm, VTE, rxvt, screen, tmux, `PuTTY` and the Linux console send them.
     const KEYS: [(&str, &[&str]); 10] = [

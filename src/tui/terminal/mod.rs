@@ -21,7 +21,7 @@ pub use signals::{
 };
 pub use tty::{TerminalOutput, Tty};
 
-use crate::ssh::SSH_FAILED;
+use crate::io::ssh::SSH_FAILED;
 
 /// An error that prevents or ends the interface.
 #[derive(Debug, thiserror::Error)]

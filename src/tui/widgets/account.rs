@@ -3,9 +3,9 @@
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
-use crate::cluster::{DropletId, Group, LoadBalancer, Manager};
-use crate::text::capitalize;
+use crate::model::cluster::{DropletId, Group, LoadBalancer, Manager};
 use crate::tui::view::Context;
+use crate::util::text::capitalize;
 
 /// Returns why something is missing, late or unexpected.
 pub fn notes(context: &Context) -> Vec<Line<'static>> {

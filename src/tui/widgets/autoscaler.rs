@@ -8,16 +8,16 @@ use unicode_width::UnicodeWidthStr;
 
 use super::progress::{RunningOperation, describe_release};
 use super::{account, wrap};
-use crate::cluster::{Metric, elapsed};
-use crate::findings::Level;
-use crate::next::Next;
-use crate::policy::{Policy, ScalingAction};
-use crate::release::{NextStep, ReleaseProgress};
-use crate::scaling::{OperationKind, Outcome};
+use crate::control::next::Next;
+use crate::control::scaling::{OperationKind, Outcome};
+use crate::control::worker::ConnectionState;
+use crate::model::cluster::{Metric, elapsed};
+use crate::model::findings::Level;
+use crate::model::policy::{Policy, ScalingAction};
+use crate::model::release::{NextStep, ReleaseProgress};
 use crate::tui::format::clock;
 use crate::tui::status::{connection_problem, problems};
 use crate::tui::view::Context;
-use crate::worker::ConnectionState;
 
 /// How long a failed operation stays visible.
 const SHOW_FAILURE: Duration = Duration::from_secs(600);

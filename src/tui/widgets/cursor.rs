@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use ratatui::layout::Rect;
 
 use super::Period;
-use crate::keymap::KeyAction;
+use crate::config::keymap::KeyAction;
 use crate::tui::view::{Context, Target};
 
 /// The keys for a page move the cursor by this part of the chart.

@@ -8,12 +8,12 @@ use ratatui::text::{Line, Span};
 
 use super::chart::Chart;
 use super::{Period, note, panel};
-use crate::cluster::{Busy, DropletId, Metric};
-use crate::recording::{Lane, LaneState, Playback};
-use crate::sort::Sort;
+use crate::control::recording::{Lane, LaneState, Playback};
+use crate::model::cluster::{Busy, DropletId, Metric};
 use crate::tui::format::fit_name;
 use crate::tui::replay_feed::RecordedPast;
 use crate::tui::view::Context;
+use crate::util::sort::Sort;
 
 const BARS: [&str; 7] = ["▁", "▂", "▃", "▄", "▅", "▆", "▇"];
 const GAP: &str = "░";

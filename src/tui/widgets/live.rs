@@ -12,16 +12,16 @@ use ratatui::text::{Line, Span};
 use super::chart::{Chart, Heading, round_up};
 use super::graph::{Curve, Graph, highest};
 use super::value;
-use crate::cluster::{DropletId, Member, format_duration, short_list};
-use crate::findings::Level;
-use crate::keymap::KeyAction;
-use crate::live::{Anomaly, Gauge, KEPT_S, Silence};
-use crate::sort::Sort;
-use crate::ssh::check_running;
+use crate::config::keymap::KeyAction;
+use crate::io::live::{Anomaly, Gauge, KEPT_S, Silence};
+use crate::io::ssh::check_running;
+use crate::model::cluster::{DropletId, Member, format_duration, short_list};
+use crate::model::findings::Level;
 use crate::tui::Theme;
 use crate::tui::format::{UNKNOWN, clock};
 use crate::tui::live::Live;
 use crate::tui::view::{Context, Effect, Hint};
+use crate::util::sort::Sort;
 
 /// Single seconds cross a scaling target all the time, so only this counts as busy.
 const BUSY_PERCENT: f64 = 85.0;

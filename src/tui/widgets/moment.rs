@@ -8,14 +8,14 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
 use super::{note, panel, wrap};
-use crate::cluster::DropletId;
-use crate::live::{Gauge, LiveSample, format_bytes};
-use crate::logs::Severity;
-use crate::recording::LastWords;
-use crate::sort::Sort;
+use crate::control::recording::LastWords;
+use crate::io::live::{Gauge, LiveSample, format_bytes};
+use crate::io::logs::Severity;
+use crate::model::cluster::DropletId;
 use crate::tui::format::{clock_or_day, fit};
 use crate::tui::replay_feed::RecordedPast;
 use crate::tui::view::Context;
+use crate::util::sort::Sort;
 
 /// A sample stands for a moment that is this close.
 const NEAR_S: u64 = 130;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::cluster::{Busy, Sample, Series, elapsed, last};
+use crate::model::cluster::{Busy, Sample, Series, elapsed, last};
 use crate::tui::view::Context;
 
 /// Samples are connected if they are at most this many intervals apart. A longer break is a gap.
@@ -169,7 +169,7 @@ pub fn end_with(mut values: Vec<Option<f64>>, current: Option<f64>) -> Vec<Optio
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::Sample;
+    use crate::model::cluster::Sample;
 
     fn at(second: i64) -> Timestamp {
         Timestamp::from_second(second).unwrap()

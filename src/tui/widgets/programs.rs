@@ -9,11 +9,11 @@ use ratatui::text::Line;
 use ratatui::widgets::{Row, Table};
 
 use super::{indented, panel};
-use crate::cluster::Metric;
-use crate::column::Column;
-use crate::live::{LiveSample, ProgramTotal, ProgramUsage, format_bytes, sum_programs};
-use crate::sort::Sort;
+use crate::config::column::Column;
+use crate::io::live::{LiveSample, ProgramTotal, ProgramUsage, format_bytes, sum_programs};
+use crate::model::cluster::Metric;
 use crate::tui::view::Context;
+use crate::util::sort::Sort;
 
 /// The kernel keeps 15 characters of a name.
 const NAME_WIDTH: u16 = 15;

@@ -7,15 +7,15 @@ use jiff::Timestamp;
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
-use crate::cluster::{
+use crate::control::scaling::{CloneProgress, OperationKind, OperationState, Phase, PhaseState};
+use crate::control::worker::ConnectionState;
+use crate::model::cluster::{
     DropletStatus, Lock, Member, Observation, OperationTag, ReleaseState, Stage, elapsed, format_duration,
 };
-use crate::policy::ScalingAction;
-use crate::scaling::{CloneProgress, OperationKind, OperationState, Phase, PhaseState};
+use crate::model::policy::ScalingAction;
 use crate::tui::Theme;
 use crate::tui::format::clock;
 use crate::tui::view::Context;
-use crate::worker::ConnectionState;
 
 pub struct RunningOperation<'a> {
     pub state: Cow<'a, OperationState>,

@@ -6,7 +6,7 @@ use ratatui::Frame;
 use ratatui::layout::Rect;
 
 use super::scrollbar;
-use crate::keymap::KeyAction;
+use crate::config::keymap::KeyAction;
 use crate::tui::view::{Context, Target};
 
 /// The selected row of a list.

@@ -4,9 +4,9 @@ use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 
 use super::{ChartSubject, Charts, value};
-use crate::cluster::Metric;
-use crate::sort::Sort;
+use crate::model::cluster::Metric;
 use crate::tui::view::Context;
+use crate::util::sort::Sort;
 
 /// The size of a chart at least, with its border.
 const MIN_WIDTH: u16 = 26;

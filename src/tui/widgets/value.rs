@@ -5,13 +5,13 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::Span;
 
 use super::live::gauge_style;
-use crate::cluster::{Member, Metric, Reading, Sample, Series, elapsed};
-use crate::live::{Gauge, Silence};
+use crate::control::worker::ClusterState;
+use crate::io::live::{Gauge, Silence};
+use crate::model::cluster::{Member, Metric, Reading, Sample, Series, elapsed};
 use crate::tui::format::UNKNOWN;
 use crate::tui::status::stale_for;
 use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
-use crate::worker::ClusterState;
 
 /// The value of a metric, if it is known.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -8,10 +8,10 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
-use crate::backtest::savings::Savings;
-use crate::cluster::{Cost, DropletId, Group, GroupId, LoadBalancer, dollars, plural, short_list};
-use crate::findings::{FindingGroup, group_findings};
-use crate::observe::Gap;
+use crate::control::backtest::savings::Savings;
+use crate::control::observe::Gap;
+use crate::model::cluster::{Cost, DropletId, Group, GroupId, LoadBalancer, dollars, plural, short_list};
+use crate::model::findings::{FindingGroup, group_findings};
 use crate::tui::format::{fit, monthly};
 use crate::tui::status::connection_problem;
 use crate::tui::view::Context;

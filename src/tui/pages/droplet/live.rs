@@ -2,13 +2,13 @@
 
 use ratatui::text::Line;
 
-use crate::cluster::Member;
-use crate::live::{Gauge, LiveSample};
-use crate::sort::Sort;
+use crate::io::live::{Gauge, LiveSample};
+use crate::model::cluster::Member;
 use crate::tui::Theme;
 use crate::tui::format::UNKNOWN;
 use crate::tui::view::Context;
 use crate::tui::widgets::fact;
+use crate::util::sort::Sort;
 
 /// The values with a chart.
 pub const GAUGES: [Gauge; 3] = [Gauge::Cpu, Gauge::Memory, Gauge::Outbound];

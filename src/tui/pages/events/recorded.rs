@@ -5,14 +5,14 @@ use std::cmp::Reverse;
 
 use jiff::Timestamp;
 
-use crate::cluster::DropletId;
-use crate::findings::Level;
-use crate::recording::{LastWords, RecordedEvent};
-use crate::scaling::OperationKind;
-use crate::sort::Sort;
+use crate::control::recording::{LastWords, RecordedEvent};
+use crate::control::scaling::OperationKind;
+use crate::control::worker::{Event, EventKind};
+use crate::model::cluster::DropletId;
+use crate::model::findings::Level;
 use crate::tui::view::Context;
 use crate::tui::widgets::sample_near;
-use crate::worker::{Event, EventKind};
+use crate::util::sort::Sort;
 
 /// A change in the number of droplets belongs to an operation that has started this long before.
 const SAME_CHANGE_S: i64 = 600;

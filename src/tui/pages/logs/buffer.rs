@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::cluster::DropletId;
-use crate::logs::{LogLine, LogOrigin, Severity};
-use crate::sort::Sort;
-use crate::text::contains_ignoring_case;
+use crate::io::logs::{LogLine, LogOrigin, Severity};
+use crate::model::cluster::DropletId;
+use crate::util::sort::Sort;
+use crate::util::text::contains_ignoring_case;
 
 /// The most lines that are kept. As many can wait during a pause.
 pub const MAX_LINES: usize = 20_000;

@@ -11,8 +11,8 @@ use ratatui::widgets::Paragraph;
 
 use super::buffer::LogBuffer;
 use super::rows::droplet_name;
-use crate::cluster::{elapsed, format_duration};
-use crate::logs::Severity;
+use crate::io::logs::Severity;
+use crate::model::cluster::{elapsed, format_duration};
 use crate::tui::view::Context;
 use crate::tui::widgets::{Charts, Period, panel};
 

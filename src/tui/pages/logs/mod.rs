@@ -18,16 +18,16 @@ use ratatui::widgets::Paragraph;
 use rows::LogColumns;
 use serde_json::json;
 
-use crate::cluster::{DropletId, Member, plural};
-use crate::keymap::KeyAction;
-use crate::logs::{LogBatch, LogEnd, LogLine, LogQuery};
-use crate::sort::Sort;
+use crate::config::keymap::KeyAction;
+use crate::io::logs::{LogBatch, LogEnd, LogLine, LogQuery};
+use crate::model::cluster::{DropletId, Member, plural};
 use crate::tui::export::Records;
 use crate::tui::format::date;
 use crate::tui::log_feed::LogRequest;
 use crate::tui::overlays::{Filter, LineDetails, List, ListEntry};
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{RowSelection, heading, indented, wrap};
+use crate::util::sort::Sort;
 
 /// How far the page goes back. The API reports a problem minutes after its cause.
 const PAST: Duration = Duration::from_secs(600);

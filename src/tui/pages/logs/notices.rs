@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use ratatui::text::{Line, Span};
 
-use crate::cluster::short_list;
-use crate::findings::Level;
-use crate::logs::{LogNotice, LogOrigin, MAX_DROPLETS};
-use crate::sort::Sort;
+use crate::io::logs::{LogNotice, LogOrigin, MAX_DROPLETS};
+use crate::model::cluster::short_list;
+use crate::model::findings::Level;
 use crate::tui::Theme;
+use crate::util::sort::Sort;
 
 /// Removed droplets would add up while the page is open for days.
 const MAX_REMOVED: usize = 3;

@@ -3,12 +3,12 @@
 use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
-use crate::findings::Level;
-use crate::logs::{LogLine, LogOrigin, Severity};
-use crate::text::find_ignoring_ascii_case;
+use crate::io::logs::{LogLine, LogOrigin, Severity};
+use crate::model::findings::Level;
 use crate::tui::Theme;
 use crate::tui::format::{clock, fit, fit_name};
 use crate::tui::view::Context;
+use crate::util::text::find_ignoring_ascii_case;
 
 /// The widths of the columns. They only grow, so that the messages do not jump sideways.
 #[derive(Default)]

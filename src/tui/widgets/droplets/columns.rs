@@ -1,9 +1,9 @@
 //! The columns of the droplet table, and their widths.
 
 use super::DropletTable;
-use crate::cluster::{Metric, Scope, Unit, dollars};
-use crate::column::Column;
-use crate::sort::Sort;
+use crate::config::column::Column;
+use crate::model::cluster::{Metric, Scope, Unit, dollars};
+use crate::util::sort::Sort;
 
 /// The space between two columns.
 pub(super) const SPACING: u16 = 2;

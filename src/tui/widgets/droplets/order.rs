@@ -4,15 +4,15 @@ use std::cmp::Ordering;
 use std::net::IpAddr;
 
 use super::{busiest_program, public_address, version};
-use crate::cluster::{Member, Outliers};
-use crate::column::Column;
-use crate::findings::Level;
-use crate::sort::Sort;
-use crate::text::contains_ignoring_case;
+use crate::config::column::Column;
+use crate::model::cluster::{Member, Outliers};
+use crate::model::findings::Level;
 use crate::tui::status::Status;
 use crate::tui::view::Context;
 use crate::tui::widgets::Value;
 use crate::tui::widgets::live::level;
+use crate::util::sort::Sort;
+use crate::util::text::contains_ignoring_case;
 
 /// Returns the droplets that match the filter. In the past, these are the droplets of that moment.
 pub(super) fn listed<'a>(context: &Context<'a>) -> Vec<&'a Member> {

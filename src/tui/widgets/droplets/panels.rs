@@ -6,9 +6,9 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 
 use super::{DropletTable, observed_at, version};
-use crate::cluster::{Member, Metric, Unit, dollars, elapsed};
-use crate::findings::Level;
-use crate::live::Gauge;
+use crate::io::live::Gauge;
+use crate::model::cluster::{Member, Metric, Unit, dollars, elapsed};
+use crate::model::findings::Level;
 use crate::tui::format::{UNKNOWN, age, fit, fit_name};
 use crate::tui::status::Status;
 use crate::tui::view::Target;

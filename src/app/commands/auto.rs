@@ -1,0 +1,78 @@
+//! `auto`: scales once if the metrics require it. It asks for no confirmation, and it respects the cooldown. `service` has
+//! the variant that continues.
+
+use serde_json::Value;
+
+use super::operator::Operator;
+use super::{scale, status, text};
+use crate::app::program::auto::AutoResult;
+use crate::app::program::console::Console;
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::json;
+use crate::app::program::session::Session;
+use crate::control::worker::{ClusterController, Evaluation};
+use crate::model::policy::Refusal;
+
+pub async fn run(session: &Session, console: Console) -> Result<Exit, Failure> {
+    let mut controller = session.scaling_controller();
+    let evaluation = controller.evaluate().await?;
+    let run = AutoRun::new(evaluation, controller, session, console).await?;
+    console.show(|| run.document(session), || run.text(session, console))?;
+    Ok(run.exit_code())
+}
+
+/// An evaluation and its result.
+struct AutoRun {
+    evaluation: Evaluation,
+    result: AutoResult,
+}
+
+impl AutoRun {
+    /// Runs the operation that is due, or plans it if nothing may be changed.
+    async fn new(
+        evaluation: Evaluation,
+        controller: ClusterController,
+        session: &Session,
+        console: Console,
+    ) -> Result<Self, Failure> {
+        if let Some(refusal) = Refusal::from_flags(session.config.read_only, session.dry_run) {
+            let result = AutoResult::plan(&evaluation, session.spec(), refusal);
+            return Ok(Self { evaluation, result });
+        }
+        let mut operator = Operator::new(controller, session, console)?;
+        operator.controller.start_round(&evaluation.observation).await;
+        let stopped = "exited before the run was complete. The next one continues";
+        let operation = operator.pursue(&evaluation.goal(), Some(&evaluation.observation), stopped).await?.pop();
+        let result = operation.map_or(AutoResult::NoChange, |operation| AutoResult::Operation(Box::new(operation)));
+        Ok(Self { evaluation, result })
+    }
+
+    fn exit_code(&self) -> Exit {
+        match &self.result {
+            AutoResult::NoChange => status::exit_code(&self.evaluation.observation),
+            AutoResult::Planned(..) => Exit::Done,
+            AutoResult::Operation(operation) => scale::exit_code(operation),
+            AutoResult::Refused(refusal) => Failure::from(refusal.clone()).exit,
+        }
+    }
+
+    fn document(&self, session: &Session) -> Value {
+        let status = json::status(status::status(&self.evaluation, session));
+        self.result.document(&status, self.evaluation.decision.action)
+    }
+
+    fn text(&self, session: &Session, console: Console) -> String {
+        let status = text::status(status::status(&self.evaluation, session), console.style);
+        format!("{status}{}", describe(&self.result, console))
+    }
+}
+
+/// Describes what was done, after the status.
+fn describe(result: &AutoResult, console: Console) -> String {
+    match result {
+        AutoResult::NoChange => String::new(),
+        AutoResult::Operation(operation) => scale::result(operation, console.style),
+        AutoResult::Planned(plan) => text::plan(plan, console.style) + &text::requests(&plan.requests, console.style),
+        AutoResult::Refused(refusal) => format!("refused: {refusal}\n"),
+    }
+}

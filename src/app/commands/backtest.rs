@@ -1,0 +1,309 @@
+//! `backtest`: shows what autoscaling would have done with past traffic, and what it would have cost. Changes nothing.
+
+use std::fmt::Write;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use jiff::Timestamp;
+
+use super::text::{TextTable, plain};
+use crate::app::program::console::{Console, Ink, Style, safe};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::lookup::{Opened, Sought};
+use crate::app::program::options::Global;
+use crate::app::program::session::Session;
+use crate::app::program::subject::Subject;
+use crate::config::{self, Environment};
+use crate::control::backtest::replay::{self, Droplets};
+use crate::control::backtest::report::{BacktestInput, CapacityOrigin, LEARNING_PERIOD, Report, assumed_capacity};
+use crate::control::backtest::savings::{assumed_policy, mean_price};
+use crate::control::backtest::{ReplayOutcome, Traffic, chart};
+use crate::control::observe::{PastTraffic, read_traffic};
+use crate::io::trace::{self, Trace, TraceOptions, TraceUnit};
+use crate::model::cluster::{Metric, Observation, Price, Sample, Series, format_duration, plural};
+use crate::model::policy::{ForecastMode, Policy, Refusal};
+
+#[derive(Debug, Clone, Args)]
+pub struct BacktestArgs {
+    /// How many days of traffic to use
+    #[arg(long, value_name = "NUMBER", default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..=90))]
+    pub days: u32,
+    /// CPU targets to compare, in percent
+    #[arg(long, value_name = "PERCENT", default_value = "50,60,70", value_delimiter = ',', value_parser = percent)]
+    pub targets: Vec<f64>,
+    /// File with past requests to use instead of the cluster's own traffic: CSV, JSON or an access log
+    #[arg(long, value_name = "FILE")]
+    pub trace: Option<PathBuf>,
+    /// How to read the file.
+    #[command(flatten)]
+    pub trace_options: TraceOptions,
+    /// Requests per second that keep one droplet fully busy [default: measured]
+    #[arg(long, value_name = "NUMBER", value_parser = positive)]
+    pub capacity: Option<f64>,
+}
+
+fn percent(text: &str) -> Result<f64, String> {
+    positive(text)
+        .ok()
+        .filter(|value| (1.0..=100.0).contains(value))
+        .ok_or_else(|| "expected a number from 1 to 100".to_owned())
+}
+
+fn positive(text: &str) -> Result<f64, String> {
+    let value = text.trim().parse().ok().filter(|value: &f64| value.is_finite() && *value >= 0.01);
+    value.ok_or_else(|| "expected a positive number".to_owned())
+}
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+/// The least traffic that is worth a replay.
+const MIN_KNOWN: Duration = Duration::from_secs(3600);
+
+/// The part of the API's history that is read to measure what a droplet can handle.
+const MEASURED_PERIOD: Duration = Duration::from_secs(12 * 3600);
+
+pub async fn run(
+    args: &BacktestArgs,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let report = match &args.trace {
+        Some(file) => replay_file(file, args, global, environment, console).await?,
+        None => {
+            replay_cluster(args, Box::pin(Opened::find(Sought::Cluster, global, environment, console)).await?.subject())
+                .await?
+        }
+    };
+    console.show(|| report.to_json(), || text(&report, console.style))?;
+    Ok(Exit::Done)
+}
+
+/// Replays the cluster's own traffic.
+async fn replay_cluster(args: &BacktestArgs, subject: Subject<'_>) -> Result<Report, Failure> {
+    let learning = if subject.policy().forecast == ForecastMode::Off { Duration::ZERO } else { LEARNING_PERIOD };
+    let (observation, past) = observe(subject, DAY * args.days + learning).await?;
+    let (policy, price) = match subject {
+        Subject::Cluster(session) => (Policy::clone(session.policy()), price(&observation)),
+        Subject::Group(watched) if observation.load_balancer.is_none() => {
+            let text =
+                format!("{} has no load balancer, so its requests are unknown. Use --trace FILE", watched.group.name);
+            return Err(Failure::new(Exit::Usage, text));
+        }
+        // Nothing is configured, so only `--targets` are compared.
+        Subject::Group(_) => (Policy { targets: [].into(), ..assumed_policy(&observation) }, mean_price(&observation)),
+    };
+    let balancer = observation.require_load_balancer(subject.spec());
+    balancer.map_err(|problem| Failure::from(Refusal::Incomplete { problem }))?;
+    let (earlier, traffic) = split(past.requests.samples(), args.days);
+    let known = traffic.as_ref().map_or(Duration::ZERO, Traffic::known);
+    let traffic = traffic.filter(|traffic| known >= MIN_KNOWN && traffic.peak() > 0.0).ok_or_else(|| {
+        let found = if known < MIN_KNOWN { format_duration(known) } else { "0 requests".to_owned() };
+        let text = "The history of the load balancer is too short";
+        Failure::new(Exit::Failed, format!("{text} ({found}). Try again later, or use --trace FILE"))
+    })?;
+    let input = BacktestInput { earlier, ..input(args, traffic, None, past, price, &policy) };
+    Ok(Report::new(input, &args.targets, subject.spec(), &policy))
+}
+
+/// Replays a file. Configuration and cluster are used if there are any.
+async fn replay_file(
+    file: &Path,
+    args: &BacktestArgs,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<Report, Failure> {
+    let trace = read_file(file, &args.trace_options)?;
+    console.note(&format!("{}: {trace}", file.display()));
+    if trace.is_unit_assumed {
+        console.note("The file names no unit, so that one is assumed. --unit chooses another");
+    }
+    let (earlier, traffic) = split(&trace.samples, args.days);
+    let traffic = traffic.filter(|traffic| traffic.peak() > 0.0).ok_or_else(|| {
+        let days = plural(args.days as usize, "day");
+        Failure::new(Exit::Usage, format!("{}: there are no requests in the last {days}", file.display()))
+    })?;
+    let has_file = environment.default_config_path().is_some_and(|path| path.exists());
+    let has_config = has_file || global.flags.config.is_some() || environment.variable("CLUSTER_TAG").is_some();
+    let (config, (price, past)) = if has_config {
+        let config = config::load_ignoring_hooks(&global.flags, environment)?;
+        (config, read_droplets(Session::open(global, environment, console), console).await)
+    } else {
+        console.note("No configuration found: using the settings that `dropscale init` writes");
+        (config::parse_str(&config::example_file(), "config.toml")?, (None, PastTraffic::default()))
+    };
+    let cluster = config.cluster();
+    let input = BacktestInput { earlier, ..input(args, traffic, Some(trace.unit), past, price, &cluster.policy) };
+    Ok(Report::new(input, &args.targets, &cluster.spec, &cluster.policy))
+}
+
+fn read_file(file: &Path, options: &TraceOptions) -> Result<Trace, Failure> {
+    let failure = |problem: String| Failure::new(Exit::Usage, format!("{}: {problem}", file.display()));
+    let option = |name: &str, value: &str| format!("--{} {value}", name.replace('_', "-"));
+    let input = File::open(file).map_err(|error| failure(error.to_string()))?;
+    trace::read(input, options).map_err(|error| failure(error.explain(option)))
+}
+
+/// Separates the last days from the requests before them that forecasts use.
+fn split(samples: &[Sample], days: u32) -> (Vec<Sample>, Option<Traffic>) {
+    let before = |time: Duration| samples.last().and_then(|last| last.at.checked_sub(time).ok());
+    let index = |start: Option<Timestamp>| samples.partition_point(|sample| Some(sample.at) <= start);
+    let (first, start) = (index(before(DAY * (days + 1) + LEARNING_PERIOD)), index(before(DAY * days)));
+    (samples[first..start].to_vec(), Traffic::new(&samples[start..]))
+}
+
+/// Reads the cluster and its past traffic.
+async fn observe(subject: Subject<'_>, range: Duration) -> Result<(Observation, PastTraffic), Failure> {
+    let observation = subject.read(false).await?;
+    let past = read_traffic(subject.client(), &observation, subject.spec(), range).await?;
+    Ok((observation, past))
+}
+
+/// Returns the price of a droplet and what it can handle, if the cluster can be read.
+async fn read_droplets(session: Result<Session, Failure>, console: Console) -> (Option<Price>, PastTraffic) {
+    let observed = match session {
+        Ok(session) => observe(Subject::Cluster(&session), MEASURED_PERIOD).await,
+        Err(failure) => Err(failure),
+    };
+    match observed {
+        // The cluster's number of droplets has nothing to do with the file.
+        Ok((observation, past)) => (price(&observation), PastTraffic { healthy: Series::default(), ..past }),
+        Err(failure) => {
+            let error = failure.message.unwrap_or_default();
+            console.warn(&format!("cannot read the price and the capacity of a droplet: {error}"));
+            (None, PastTraffic::default())
+        }
+    }
+}
+
+fn price(observation: &Observation) -> Option<Price> {
+    observation.base_member()?.droplet.size.price
+}
+
+fn input(
+    args: &BacktestArgs,
+    traffic: Traffic,
+    unit: Option<TraceUnit>,
+    past: PastTraffic,
+    price: Option<Price>,
+    policy: &Policy,
+) -> BacktestInput {
+    let (capacity, capacity_origin) = match (args.capacity, past.capacity) {
+        (Some(capacity), _) => (capacity, CapacityOrigin::Given),
+        (None, Some(measured)) => (measured.requests, CapacityOrigin::Measured(measured.measured_at)),
+        (None, None) => (assumed_capacity(&traffic, policy), CapacityOrigin::Assumed),
+    };
+    let earlier = Vec::new();
+    BacktestInput {
+        traffic,
+        earlier,
+        unit,
+        droplets: Droplets { capacity, price },
+        capacity_origin,
+        healthy: past.healthy,
+    }
+}
+
+fn text(report: &Report, style: Style) -> String {
+    let traffic = &report.input.traffic;
+    let time = |at: jiff::Timestamp| at.strftime("%Y-%m-%d %H:%M").to_string();
+    let cluster = style.paint(Ink::Strong, &safe(&report.cluster, style));
+    let mut text = format!("{cluster}  {} to {} UTC\n\n", time(traffic.start), time(traffic.end()));
+    text += &table(report, style);
+    if let Some(row) = report.main_row() {
+        let columns = chart::columns(traffic, report.input.droplets.capacity, &row.outcome.serving, chart::WIDTH);
+        let (title, legend) = (style.paint(Ink::Strong, &row.title), chart::legend(style.ascii));
+        let _ = writeln!(text, "\n{title}   {}", style.paint(Ink::Faint, legend));
+        text += &chart::draw(&columns, traffic.start, traffic.end(), style.ascii);
+        let at_maximum = row.outcome.overloaded_at_maximum;
+        if !at_maximum.is_zero() {
+            let limit = if row.policy.max_monthly_cost.is_some() { "`max` or `max_monthly_cost`" } else { "`max`" };
+            let _ = writeln!(text, "\n{limit} prevented more droplets for {}.", format_duration(at_maximum));
+        }
+    }
+    for (title, notes) in [("Measured", measured(report)), ("Estimated", estimated(report))] {
+        let _ = writeln!(text, "\n{}", style.paint(Ink::Strong, title));
+        text.extend(notes.into_iter().map(|note| format!("  {}\n", safe(&note, style))));
+    }
+    text
+}
+
+fn table(report: &Report, style: Style) -> String {
+    let mut table = TextTable::new(&["", "OVERLOADED", "DROPLET-HOURS", "COST", "CHANGES", ""]);
+    let mut add = |title: &str, outcome: &ReplayOutcome, note: &str| {
+        let time = outcome.overloaded;
+        let overloaded = if time.is_zero() { "never".to_owned() } else { format_duration(time) };
+        table.row(vec![
+            plain(title),
+            (overloaded, (!time.is_zero()).then_some(Ink::Warning)),
+            plain(format!("{:.0}", outcome.droplet_hours)),
+            plain(outcome.monthly_cost.map_or_else(|| "unknown".to_owned(), |cost| format!("${cost:.2}/mo"))),
+            plain(outcome.changes.map_or_else(|| "unknown".to_owned(), |changes| changes.to_string())),
+            plain(note),
+        ]);
+    };
+    for row in &report.rows {
+        add(&row.title, &row.outcome, if row.is_configured { "configured" } else { "" });
+    }
+    if let Some(actual) = &report.actual {
+        add("Actual droplets", actual, "");
+    }
+    table.render(style)
+}
+
+fn measured(report: &Report) -> Vec<String> {
+    let BacktestInput { traffic, unit, capacity_origin, .. } = &report.input;
+    let every = format_duration(traffic.resolution);
+    let mut notes = vec![match unit {
+        None => format!("Requests at the load balancer, every {every}. Shorter peaks are not visible."),
+        Some(unit) => format!("Requests {unit} in the file, every {every}."),
+    }];
+    if traffic.missing() > traffic.resolution {
+        notes.push(format!("Periods without data are left out: {}.", format_duration(traffic.missing())));
+    }
+    if report.actual.is_some() {
+        notes.push("Actual droplets: those that passed the health check.".to_owned());
+    }
+    if let CapacityOrigin::Measured(cpu) = capacity_origin {
+        notes.push(format!("CPU usage of the current droplets: {cpu:.0}% at busy times."));
+    }
+    notes
+}
+
+fn estimated(report: &Report) -> Vec<String> {
+    let BacktestInput { droplets, capacity_origin, .. } = &report.input;
+    let origin = match capacity_origin {
+        CapacityOrigin::Given => "from --capacity",
+        CapacityOrigin::Measured(_) => "from requests and CPU usage",
+        CapacityOrigin::Assumed => "so that `max` droplets are half busy at the peak",
+    };
+    let mut notes = vec![
+        format!("A droplet can handle {} ({origin}).", Metric::Requests.format(droplets.capacity)),
+        "Overloaded means that droplets are more than 90% busy.".to_owned(),
+        format!(
+            "A new droplet serves after {}s, and a removal takes {}s. No operation fails.",
+            replay::START_TIME.as_secs(),
+            replay::REMOVAL_TIME.as_secs()
+        ),
+        format!(
+            "Metrics arrive every {}s, {}s late. Decisions are made every {}s.",
+            replay::METRICS_STEP.as_secs(),
+            replay::METRICS_DELAY.as_secs(),
+            replay::DECISION_INTERVAL.as_secs()
+        ),
+    ];
+    if report.actual.as_ref().is_some_and(|actual| !actual.overloaded.is_zero()) {
+        notes.push("While the cluster was overloaded, the real demand may have been higher.".to_owned());
+    }
+    if !report.input.can_forecast() && report.rows.iter().any(|row| row.policy.forecast != ForecastMode::Off) {
+        notes.push("The forecast does nothing here: it needs two more weeks of earlier traffic.".to_owned());
+    }
+    if !report.ignored.is_empty() {
+        let titles: Vec<&str> = report.ignored.iter().map(|metric| metric.title()).collect();
+        notes.push(format!("Ignored, because they cannot be estimated: {}.", titles.join(", ")));
+    }
+    notes
+}

@@ -1,0 +1,78 @@
+//! `cost`: what the cluster, a group or the account costs this month.
+
+use std::fmt::Write;
+
+use serde_json::{Value, json};
+
+use crate::app::program::console::{Console, Ink, safe};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::subject::Subject;
+use crate::io::cloud::{CloudErrorKind, DynCloud};
+use crate::model::cluster::{Bill, Resources, plural};
+
+pub async fn run(subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
+    let (observation, invoice) = futures::future::join(subject.read(false), subject.client().invoice()).await;
+    let is_watched = matches!(subject, Subject::Group(_));
+    let observation = observation?;
+    let lacks_scope = invoice.as_ref().is_err_and(|error| matches!(error.kind, CloudErrorKind::MissingScope { .. }));
+    if let (Err(error), false) = (&invoice, lacks_scope) {
+        console.warn(&format!("deleted droplets are missing, because the invoice cannot be read: {}", error.explain()));
+    }
+    let created_at = |id: &_| subject.client().load_balancer_created_at(id);
+    let (invoice, account) = (invoice.as_deref().ok(), account_of(subject).await);
+    let is_part = is_watched && account.is_none();
+    let bill = match &account {
+        Some(account) => Bill::of_account(&observation, &account.balancers, invoice, created_at),
+        // Nothing tells which group a deleted droplet was in.
+        None if is_part => {
+            let bill = Bill::calculate(&observation, subject.spec(), invoice, created_at);
+            Bill { deleted_droplets: None, is_complete: false, ..bill }
+        }
+        None => Bill::calculate(&observation, subject.spec(), invoice, created_at),
+    };
+    let text = || {
+        let at_least = if bill.is_complete { "" } else { "at least " };
+        let month = bill.month.strftime("%B %Y");
+        let mut text =
+            format!("{}, {month}\n", console.style.paint(Ink::Strong, &safe(&subject.spec().name, console.style)));
+        let _ = writeln!(text, "  so far            {at_least}${:.2}", bill.so_far);
+        let _ = writeln!(text, "  end of the month  {at_least}${:.2} if nothing changes", bill.forecast);
+        let balancer = match (&account, &observation.load_balancer) {
+            (Some(account), _) => account.balancers.first().map(|_| plural(account.balancers.len(), "load balancer")),
+            (None, None) if !subject.spec().has_load_balancer() => None,
+            (None, Some(balancer)) if balancer.is_global() => Some("global load balancer".to_owned()),
+            (None, found) => {
+                Some(format!("load balancer, {}", plural(found.as_ref().map_or(1, |it| it.nodes as usize), "node")))
+            }
+        };
+        let droplets = [
+            (plural(observation.members.len(), "droplet"), Some(bill.droplets)),
+            ("deleted droplets".to_owned(), bill.deleted_droplets),
+        ];
+        for (name, part) in droplets.into_iter().chain(balancer.map(|name| (name, bill.load_balancer))) {
+            let amounts = part.map(|part| format!("${:.2} so far, ${:.2} in the end", part.so_far, part.forecast));
+            let _ = writeln!(text, "    {name:<24} {}", amounts.as_deref().unwrap_or("unknown"));
+        }
+        if account.is_some() {
+            text += "Global load balancers, volumes, databases and other products are not included.\n";
+        }
+        if lacks_scope && !is_part {
+            text += "Droplets that no longer exist are missing. To include them, add the scope billing:read to the token.\n";
+        }
+        text
+    };
+    let document = || {
+        let mut document = json!(bill);
+        document["cluster"] = Value::from(subject.spec().name.as_str());
+        document
+    };
+    console.show(document, text)?;
+    Ok(Exit::Done)
+}
+
+async fn account_of(subject: Subject<'_>) -> Option<Resources> {
+    match subject {
+        Subject::Group(watched) if watched.is_account() => Some(watched.resources().await),
+        _ => None,
+    }
+}

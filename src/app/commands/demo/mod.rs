@@ -1,0 +1,172 @@
+//! `demo`: the terminal interface on a simulated cloud, which this process serves over HTTP on a local port.
+
+mod night;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::Args;
+use secrecy::SecretString;
+use tokio::sync::{mpsc, watch};
+
+use self::night::Night;
+use super::{interface, simulate};
+use crate::app::program::console::Console;
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::options::Global;
+use crate::app::program::session::random_nonces;
+use crate::config::{self, Environment};
+use crate::control::worker::{AccountSetup, ClusterSetup, DemoCommand, Setup};
+use crate::io::cloud::SystemClock;
+use crate::io::cloud::digitalocean::{ApiUrl, Client, ClientOptions};
+use crate::model::cluster::{ClusterSpec, DropletId, Image, Timing};
+use crate::simulator::{self, Flaw, Scenario, SharedWorld, World, http};
+use crate::tui::{DemoVersions, Options};
+
+#[derive(Debug, Clone, Args)]
+pub struct DemoArgs {
+    /// Name of a scenario, or a scenario file
+    #[arg(long, value_name = "NAME|FILE", default_value = "shop")]
+    pub scenario: String,
+    /// Random seed. The same seed repeats the same run
+    #[arg(long, value_name = "NUMBER", default_value_t = 1)]
+    pub seed: u64,
+}
+
+/// The history that is shown of a cloud that boots in seconds, and of the others.
+const FAST_RANGE: Duration = Duration::from_secs(5 * 60);
+const RANGE: Duration = Duration::from_secs(3600);
+
+const CONFIG: &str = include_str!("../../../../assets/demo.toml");
+
+pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console: Console) -> Result<Exit, Failure> {
+    let scenario = Scenario::named_or_file(&args.scenario)?;
+    let mut cluster = cluster(&scenario)?;
+    let (night, world) = if args.scenario == night::SCENARIO {
+        console.note("Simulating the night");
+        night::adjust(Arc::make_mut(&mut cluster.policy));
+        Night::simulate(&scenario, args.seed, &cluster).map(|(night, world)| (Some(night), world))?
+    } else {
+        (None, SharedWorld::new(&scenario, args.seed, Arc::new(SystemClock))?)
+    };
+    let runtime = interface::runtime()?;
+    let (listener, port) = runtime.block_on(simulate::listen(0))?;
+    runtime.spawn(http::serve(world.clone(), listener, std::future::pending()));
+    let demo_versions = world.with(|world| versions(world, &scenario));
+    let mut options = ClientOptions::new(address(port)?, token(&scenario));
+    options.minute_limit = if scenario.limits.minute == 0 { u32::MAX } else { scenario.limits.minute };
+    let client = Client::new(options)?;
+    let range = if scenario.watched || is_slow(&scenario) { RANGE } else { FAST_RANGE };
+    let (demo, commands) = mpsc::channel(16);
+    runtime.spawn(handle_commands(world.clone(), commands));
+    let setup = Setup {
+        account: Some(AccountSetup { timing: cluster.spec.timing.clone(), group: None }),
+        read_only: global.flags.read_only,
+        dry_run: global.dry_run,
+        is_demo: true,
+        demo: Some(demo),
+        range,
+        ..Setup::new(Vec::from_iter((!scenario.watched).then_some(cluster)), random_nonces())
+    };
+    let options = Options {
+        range,
+        first_page: night.as_ref().map(|_| "events"),
+        demo_versions,
+        demo_samples: Some(Arc::new(world.clone())),
+        demo_logs: Some(Arc::new(world)),
+        ..interface::options(global, None, environment, console)?
+    };
+    // With `--config` the demo uses the keys, columns and mouse setting of that configuration.
+    let options = match &global.flags.config {
+        Some(_) => interface::with_config(&config::load_ignoring_hooks(&global.flags, environment)?, options),
+        None => options,
+    };
+    let handle = interface::start(&runtime, Arc::new(client), setup);
+    interface::show(
+        runtime,
+        &handle,
+        watch::channel(options).1,
+        night.as_ref().map(|night| night.recorder("interface")),
+    )
+}
+
+fn address(port: u16) -> Result<ApiUrl, Failure> {
+    let url = format!("http://127.0.0.1:{port}");
+    url.parse().map_err(|error| Failure::new(Exit::Failed, format!("invalid address {url}: {error}")))
+}
+
+fn token(scenario: &Scenario) -> SecretString {
+    scenario.account.token.clone().unwrap_or_else(|| "simulated".to_owned()).into()
+}
+
+/// Returns true if it has DigitalOcean's speed.
+fn is_slow(scenario: &Scenario) -> bool {
+    scenario.metrics.step >= Timing::default().metrics_step
+}
+
+/// The demo's cluster, with the names and the speed of the scenario.
+fn cluster(scenario: &Scenario) -> Result<ClusterSetup, Failure> {
+    let config = config::parse_str(CONFIG, "demo.toml")?;
+    let cluster = config.cluster();
+    let is_slow = is_slow(scenario);
+    let timing = if is_slow { Timing::default() } else { cluster.spec.timing.clone() };
+    let spec = ClusterSpec { timing, ..scenario.cluster_spec() };
+    let mut policy = (*cluster.policy).clone();
+    policy.max = policy.max.max(scenario.cluster.clones as usize + 1);
+    policy.metrics_step = spec.timing.metrics_step;
+    if is_slow {
+        policy.stale_after = Timing::default().metrics_silent;
+    }
+    Ok(ClusterSetup { spec: Arc::new(spec), policy: Arc::new(policy), auto: cluster.auto })
+}
+
+/// The snapshots of the base droplet, as the client reads them.
+fn versions(world: &World, scenario: &Scenario) -> DemoVersions {
+    let is_of_cluster =
+        |name: &str| name == scenario.cluster.snapshot || scenario.versions.iter().any(|version| version.name == name);
+    let images = |works: bool| {
+        let found =
+            world.images().iter().filter(|image| is_of_cluster(&image.name) && (image.flaw == Flaw::None) == works);
+        let image = |image: &simulator::Image| Image {
+            id: image.id,
+            name: image.name.clone(),
+            distribution: None,
+            created_at: None,
+            regions: vec![image.region.clone()],
+            min_disk_gib: image.min_disk_gib,
+            droplet: Some(DropletId(image.droplet)),
+        };
+        found.map(image).collect()
+    };
+    DemoVersions { working: images(true), broken: images(false) }
+}
+
+/// Changes the simulated cloud.
+async fn handle_commands(world: SharedWorld, mut commands: mpsc::Receiver<DemoCommand>) {
+    while let Some(command) = commands.recv().await {
+        world.with(|world| match command {
+            DemoCommand::Load(factor) => world.set_load_factor(factor),
+            DemoCommand::KillDroplet(id) => {
+                world.power_off(id.0);
+            }
+            DemoCommand::BreakDroplet(id) => world.set_unhealthy(id.0, true),
+            DemoCommand::Runaway(id) => world.toggle_runaway(id.0),
+            DemoCommand::Outage(outage) => world.set_outage(outage),
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_demo_can_run_every_scenario() {
+        for name in Scenario::names() {
+            let scenario = Scenario::named(name).unwrap();
+            let cluster = cluster(&scenario).unwrap();
+            assert_eq!(cluster.spec.tag, scenario.cluster.tag, "{name}");
+            assert!(cluster.policy.max > scenario.cluster.clones as usize, "{name}");
+        }
+    }
+}

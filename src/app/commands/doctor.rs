@@ -1,0 +1,270 @@
+//! `doctor`: explains what is wrong with a cluster and how to solve it. With `--fix` it does what `auto` does before it scales.
+
+use std::cmp::Reverse;
+use std::fmt::Write;
+use std::time::Duration;
+
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+use serde_json::{Value, json};
+
+use super::operator::Operator;
+use super::scale::{confirm, result};
+use super::{rehearse, text};
+use crate::app::program::console::{Console, Style, safe};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::json::progress;
+use crate::app::program::options::OutputFormat;
+use crate::app::program::session::Session;
+use crate::app::service::send_test;
+use crate::config::{Origin, Receiver};
+use crate::control::doctor::{
+    Diagnosis, Facts, MissingScopes, Program, Topic, check_by_login, check_databases, diagnose,
+};
+use crate::control::next::Goal;
+use crate::control::scaling::{OperationState, expired_tags};
+use crate::control::worker::Evaluation;
+use crate::io::cloud::{CloudErrorKind, DynCloud};
+use crate::io::hook::{is_executable, program_name};
+use crate::model::cluster::{Observation, plural};
+use crate::model::findings::Level;
+use crate::model::policy::Refusal;
+use crate::util::sort::Sort;
+
+#[derive(Debug, Clone, Default, Args)]
+pub struct DoctorArgs {
+    /// Finish or undo interrupted operations and delete expired tags
+    #[arg(long, group = "change")]
+    pub fix: bool,
+    /// Add a clone and remove it again, to measure how long that takes in your account
+    #[arg(long, group = "change")]
+    pub rehearse: bool,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long, requires = "change")]
+    pub yes: bool,
+}
+
+/// What `doctor` only tries on request, since others notice it.
+#[derive(Debug, Clone, Copy, Default, Args)]
+pub struct Trials {
+    /// Log in to the base droplet as you, to look for a database and cron jobs, and to try the key for hooks and the fast path
+    #[arg(long, conflicts_with_all = ["change", "report"], help_heading = None)]
+    ssh: bool,
+    /// Send a test to the receivers of notifications
+    #[arg(long, conflicts_with_all = ["change", "report"], help_heading = None)]
+    notify: bool,
+}
+
+pub fn add_flags(doctor: Command) -> Command {
+    let about = doctor.get_about().cloned().unwrap_or_default();
+    Trials::augment_args(doctor).about(about)
+}
+
+pub fn trials(matches: &ArgMatches) -> Result<Trials, clap::Error> {
+    matches.subcommand_matches("doctor").map_or_else(|| Ok(Trials::default()), Trials::from_arg_matches)
+}
+
+pub async fn run(args: &DoctorArgs, trials: Trials, session: &Session, console: Console) -> Result<Exit, Failure> {
+    if args.rehearse {
+        return Box::pin(rehearse::run(args.yes, None, session, console)).await;
+    }
+    let mut controller = session.controller();
+    // Only the metrics of the policy matter here, and those that can be a problem.
+    controller.show(&crate::model::cluster::Metric::WATCHED, Duration::ZERO);
+    let evaluation = match controller.evaluate().await {
+        Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => {
+            let missing = session.client.missing_read_scopes().await;
+            if missing.is_empty() {
+                return Err(error.into());
+            }
+            let found = [MissingScopes(missing).explain()];
+            console.show(|| document(&found, &[]), || report(&found, session, console.style))?;
+            return Ok(Exit::Unauthorized);
+        }
+        evaluation => evaluation?,
+    };
+    let observation = &evaluation.observation;
+    let mut found = check(session, &evaluation).await;
+    found.extend(Box::pin(run_trials(trials, observation, session, console)).await?);
+    found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
+    let is_half_done = observation.members.iter().any(|it| it.stage().needs_operation() || it.is_rolling());
+    if let Some(lock) = observation.lock().filter(|_| args.fix && is_half_done) {
+        return Err(Refusal::in_flight(lock, observation.at).into());
+    }
+    let has_expired_tags = !expired_tags(observation, session.spec(), session.policy()).is_empty();
+    let has_work = is_half_done || observation.finishing().next().is_some() || !observation.lost.restorable.is_empty();
+    if !args.fix || session.dry_run || !(has_work || has_expired_tags) {
+        console.show(|| document(&found, &[]), || report(&found, session, console.style))?;
+        return Ok(exit_code(&found));
+    }
+    if session.config.read_only {
+        return Err(Refusal::ReadOnly.into());
+    }
+    if console.format == OutputFormat::Text {
+        console.print(&report(&found, session, console.style))?;
+    }
+    confirm(args.yes, "Finish interrupted operations, and delete expired tags?", console)?;
+    let mut operator = Operator::new(controller, session, console)?;
+    operator.controller.clean_up(observation).await;
+    let stopped = "exited before the repair was complete. Run the command again";
+    let operations = operator.pursue(&Goal::Repair, Some(observation), stopped).await?;
+    let found = check(session, &operator.controller.evaluate().await?).await;
+    let text = || {
+        let results: String = operations.iter().map(|operation| result(operation, console.style)).collect();
+        format!("\n{}Now:\n{}", session.command_flags.complete(&results), report(&found, session, console.style))
+    };
+    console.show(|| document(&found, &operations), text)?;
+    Ok(exit_code(&found))
+}
+
+async fn run_trials(
+    trials: Trials,
+    observation: &Observation,
+    session: &Session,
+    console: Console,
+) -> Result<Vec<Diagnosis>, Failure> {
+    let (spec, mut found) = (session.spec(), Vec::new());
+    if trials.notify {
+        if session.dry_run {
+            return Err(Refusal::DryRun.into());
+        }
+        // A heartbeat would hide that the service is down.
+        let receivers =
+            session.config.notify.iter().map(|it| &it.receiver).filter(|it| !matches!(it, Receiver::Heartbeat(_)));
+        for receiver in receivers {
+            console.progress(&format!("Notifying {receiver} …"));
+            let result = send_test(receiver, &spec.name, observation.at).await;
+            found.push(Diagnosis::of_notification(&receiver.to_string(), result));
+        }
+        if found.is_empty() {
+            return Err(Failure::new(Exit::Usage, "there is no receiver. docs/production.md explains [[notify]]"));
+        }
+    }
+    if let Some(base) = observation.base_member().filter(|_| trials.ssh) {
+        console.progress("Logging in …");
+        let hooks = session.client.hooks().of_cluster(&spec.name);
+        found.extend(check_by_login(&session.config.ssh, &base.droplet, &hooks, session.policy().fast_path).await);
+    }
+    Ok(found)
+}
+
+/// Makes all checks. The scopes for changes only matter if changes are allowed.
+async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
+    let (client, cluster) = (&*session.client, session.config.cluster());
+    let is_chosen = |key: &str, origin: &Origin| key.starts_with("scale_") && *origin != Origin::Default;
+    let is_read_only = session.config.read_only;
+    let mut missing_scopes = if is_read_only { Vec::new() } else { client.missing_write_scopes().await };
+    let mut ssh_keys = None;
+    if !cluster.spec.clone.ssh_keys.is_empty() {
+        match client.ssh_keys().await.map_err(|error| error.kind) {
+            Ok(keys) => ssh_keys = Some(keys),
+            // Only clones with SSH keys need this scope.
+            Err(CloudErrorKind::MissingScope { scope }) if !is_read_only => missing_scopes.push(scope),
+            Err(_) => {}
+        }
+    }
+    let is_local = client.hooks().of_cluster(&cluster.spec.name).remote_drain.is_none();
+    let drain = &cluster.spec.clone.drain;
+    let program = Program {
+        missing_scopes,
+        ssh_keys,
+        missing_drain: drain.first().filter(|program| is_local && !is_executable(program)).map(|_| program_name(drain)),
+        clock_offset: client.clock().offset(),
+        usage: client.usage(),
+        has_default_thresholds: !cluster.settings.iter().any(|setting| is_chosen(&setting.key, &setting.origin)),
+    };
+    let Evaluation { observation, findings, .. } = evaluation;
+    let facts = Facts::read(client, &cluster.spec, &cluster.policy, observation, findings, program).await;
+    let warnings = session.config.warnings.iter().map(|warning| Diagnosis::of_configuration(warning));
+    let mut found: Vec<Diagnosis> = warnings.chain(diagnose(&facts)).collect();
+    match client.databases().await {
+        Ok(databases) => found.extend(check_databases(&databases.unwrap_or_default(), observation, &cluster.spec)),
+        Err(error) => found.push(Diagnosis::of_unread_databases(&error.to_string())),
+    }
+    for diagnosis in &mut found {
+        diagnosis.solution = session.command_flags.complete(&diagnosis.solution);
+    }
+    found
+}
+
+/// Returns 4 for a token without all scopes, 1 for other problems, and 0 if there are only notes.
+fn exit_code(found: &[Diagnosis]) -> Exit {
+    let problems = || found.iter().filter(|diagnosis| diagnosis.level >= Level::Warning);
+    if problems().any(|diagnosis| diagnosis.about == Topic::Token) {
+        Exit::Unauthorized
+    } else if problems().next().is_some() {
+        Exit::Failed
+    } else {
+        Exit::Done
+    }
+}
+
+/// Returns the known cost per month of droplets that get no traffic, and how many more have no known price.
+fn waste(found: &[Diagnosis]) -> (f64, usize) {
+    // `sum` returns -0 for an empty list.
+    let monthly = found.iter().filter_map(|diagnosis| diagnosis.monthly).fold(0.0, |sum, monthly| sum + monthly);
+    (monthly, found.iter().map(|diagnosis| diagnosis.unpriced).sum())
+}
+
+fn document(found: &[Diagnosis], operations: &[OperationState]) -> Value {
+    let (monthly, unpriced) = waste(found);
+    let check = |diagnosis: &Diagnosis| {
+        let mut check = json!(diagnosis);
+        // Scripts for earlier versions read these keys.
+        check["text"] = diagnosis.problem.as_str().into();
+        check["is_wasted"] = (diagnosis.monthly.is_some() || diagnosis.unpriced > 0).into();
+        check
+    };
+    json!({
+        "success": exit_code(found) == Exit::Done,
+        "checks": found.iter().map(check).collect::<Vec<_>>(),
+        "monthly": monthly,
+        "unpriced": unpriced,
+        "operation": operations.last().map(progress),
+        "operations": operations.iter().map(progress).collect::<Vec<_>>(),
+    })
+}
+
+fn report(found: &[Diagnosis], session: &Session, style: Style) -> String {
+    let mut text = String::new();
+    for diagnosis in found {
+        let (word, ink) = text::level(diagnosis.level);
+        let _ = writeln!(text, "{}: {}", style.paint(ink, word), safe(&diagnosis.problem, style));
+        let details = [&diagnosis.consequence, &diagnosis.solution];
+        for line in details.into_iter().filter(|line| !line.is_empty()) {
+            let _ = writeln!(text, "  {}", safe(line, style));
+        }
+    }
+    text + &summary(found, &session.spec().name, style)
+}
+
+fn summary(found: &[Diagnosis], cluster: &str, style: Style) -> String {
+    let problems = found.iter().filter(|diagnosis| diagnosis.level >= Level::Warning).count();
+    let mut text = match problems {
+        0 => format!("No problems found in cluster {}.\n", safe(cluster, style)),
+        _ => format!("{} found in cluster {}.\n", plural(problems, "problem"), safe(cluster, style)),
+    };
+    let (monthly, unpriced) = waste(found);
+    if monthly > 0.0 {
+        let _ = writeln!(text, "Droplets without traffic cost ${monthly:.2}/mo.");
+    }
+    if unpriced > 0 {
+        let _ = writeln!(text, "No price is known for {} without traffic.", plural(unpriced, "droplet"));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_price_is_not_zero() {
+        let wasted = Diagnosis { unpriced: 1, ..Diagnosis::of_configuration("web001 is off") };
+        let found = [wasted.clone(), Diagnosis { monthly: Some(12.0), ..wasted }];
+        let report = document(&found, &[]);
+        assert_eq!((&report["monthly"], &report["unpriced"]), (&json!(12.0), &json!(2)));
+        let text = summary(&found, "web", Style::default());
+        assert!(text.ends_with("cost $12.00/mo.\nNo price is known for 2 droplets without traffic.\n"), "{text}");
+        assert_eq!(document(&[], &[])["monthly"].to_string(), "0.0");
+    }
+}

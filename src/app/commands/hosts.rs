@@ -1,0 +1,268 @@
+//! `hosts`: lists the droplets that a deploy has to reach, for other tools. A list that may be incomplete is an error.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum};
+use serde_json::{Map, Value, json};
+use tokio::time::{Instant, sleep};
+
+use crate::app::program::console::{Console, pretty};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::subject::{Subject, WatchedGroup};
+use crate::io::ssh::{Routes, Ssh, SshError};
+use crate::model::cluster::{
+    Droplet, Group, GroupId, Manager, Member, Observation, OperationTag, Problem, Resources, Role, Stage, Tag,
+    TagValue, is_unknown_tag, owning_cluster, short_list,
+};
+use crate::model::policy::Refusal;
+use crate::util::text::escape;
+
+const NAME: &str = "hosts";
+
+/// Whoever waits for a clone that DigitalOcean has created continues with it within this many refreshes, even if reads are late.
+const REFRESHES_TO_CONTINUE: u32 = 4;
+
+#[derive(Debug, Clone, Args)]
+pub struct HostsArgs {
+    /// What to print [default: addresses, or with --output a document]
+    #[arg(long)]
+    format: Option<HostsFormat>,
+    /// Wait for a running operation, so that a clone that is being added is listed
+    #[arg(long)]
+    wait: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum HostsFormat {
+    /// One address on each line
+    Addresses,
+    /// The same as --output json
+    Json,
+    /// The output of an inventory script
+    Ansible,
+    /// A file for ssh -F, or for Include
+    #[value(alias = "ssh_config")]
+    SshConfig,
+}
+
+pub fn command() -> Command {
+    HostsArgs::augment_args(Command::new(NAME)).about("List the droplets for a deploy tool, such as Ansible")
+}
+
+/// Returns the arguments if this is the command of a command line.
+pub fn args(matches: &ArgMatches) -> Option<Result<HostsArgs, clap::Error>> {
+    matches.subcommand_matches(NAME).map(HostsArgs::from_arg_matches)
+}
+
+struct ListedHost<'a> {
+    member: &'a Member,
+    /// Unique, and safe in the files of other tools.
+    alias: String,
+    address: IpAddr,
+}
+
+pub async fn run(args: &HostsArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
+    let observation = read(args.wait, subject, console).await?;
+    let (ssh, members) = (&subject.config().ssh, choose(&observation, subject).await?);
+    let hosts = describe(&members, ssh)?;
+    let off: Vec<&&Member> = members.iter().filter(|member| member.is_off()).collect();
+    if !off.is_empty() {
+        console.warn(&format!("listed, but powered off: {}", short_list(&off, |member| escape(&member.droplet.name))));
+    }
+    let document = || json!({ "hosts": hosts.iter().map(|host| document(host, ssh)).collect::<Vec<_>>() });
+    let addresses = || hosts.iter().fold(String::new(), |text, host| format!("{text}{}\n", host.address));
+    match args.format {
+        None => console.show(document, addresses),
+        Some(HostsFormat::Addresses) => console.print(&addresses()),
+        Some(HostsFormat::Json) => console.document(&document()),
+        Some(HostsFormat::Ansible) => console.print(&pretty(&inventory(&subject.spec().name, &hosts, ssh)?)),
+        Some(HostsFormat::SshConfig) => console.print(&ssh_config(&hosts, ssh, console)?),
+    }?;
+    Ok(Exit::Done)
+}
+
+/// Reads the droplets, and waits while anything works on them. A lock ends at the latest when it expires, and a creation after an hour.
+async fn read(waits: bool, subject: Subject<'_>, console: Console) -> Result<Observation, Failure> {
+    let timing = &subject.spec().timing;
+    let (mut said, mut busy_at) = (None, Instant::now());
+    let mut say = |topic: String, text: String| {
+        if said.replace(topic.clone()) != Some(topic) {
+            console.note(&text);
+        }
+    };
+    loop {
+        let mut observation = subject.read(false).await?;
+        if let Subject::Group(_) = subject {
+            recognize_clusters(&mut observation);
+        }
+        let lock = observation.lock().map(|lock| (lock, Refusal::in_flight(lock, observation.at)));
+        let awaited = awaited_clones(&observation);
+        let names = short_list(&awaited, |member| escape(&member.droplet.name));
+        match lock {
+            Some((_, running)) if !waits => {
+                console.warn(&format!("{running}. Pass --wait to wait for it"));
+                return Ok(observation);
+            }
+            Some((lock, running)) => {
+                say(lock.nonce.to_string(), format!("Waiting, because {running}"));
+                busy_at = Instant::now();
+            }
+            None if waits && awaited.iter().any(|member| member.is_being_created(observation.at)) => {
+                say(format!("creation of {names}"), format!("Waiting, because DigitalOcean is still creating {names}"));
+                busy_at = Instant::now();
+            }
+            None if waits && !awaited.is_empty() && busy_at.elapsed() < timing.poll * REFRESHES_TO_CONTINUE => {
+                say(format!("addition of {names}"), format!("Waiting for an operation to continue with {names}"));
+            }
+            None => return Ok(observation),
+        }
+        sleep(observation.refresh_interval(timing.step_poll * 2)).await;
+    }
+}
+
+/// Returns the new clones with which an operation is expected to continue. One holds no lock during a slow creation.
+fn awaited_clones(observation: &Observation) -> Vec<&Member> {
+    let is_autoscaling = observation.scaled_by().is_some() && observation.pause().is_none();
+    let was_handed_over =
+        |member: &Member| member.droplet.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some());
+    let new = observation.members.iter().filter(|member| member.is_pending() && !member.is_draining());
+    new.filter(|member| is_autoscaling || was_handed_over(member)).collect()
+}
+
+/// Without a configuration, only the tags tell which droplets are clones, and whether an operation runs.
+fn recognize_clusters(observation: &mut Observation) {
+    for member in &mut observation.members {
+        if member.droplet.tags.iter().any(|tag| owning_cluster(tag).is_some()) {
+            member.role = Role::Clone;
+        }
+        let values = member.droplet.tags.iter().filter_map(|tag| Some(Tag::parse(tag)?.value));
+        observation
+            .locks
+            .extend(values.filter_map(|value| if let TagValue::Lock(lock) = value { Some(lock) } else { None }));
+    }
+}
+
+/// Leaves out the clones whose removal has started. A deploy would start their workers again, just before they are deleted.
+async fn choose<'a>(observation: &'a Observation, subject: Subject<'_>) -> Result<Vec<&'a Member>, Failure> {
+    let session = match subject {
+        Subject::Cluster(session) => session,
+        Subject::Group(watched) => return choose_in_group(observation, watched).await,
+    };
+    observation.require_base(session.spec()).map_err(Refusal::from)?;
+    let is_listed = |member: &&Member| member.role != Role::Guest && !member.stage().is_going();
+    let members: Vec<&Member> = observation.members.iter().filter(is_listed).collect();
+    // It could say that a clone is being removed.
+    if let Some(tag) = members.iter().flat_map(|member| &member.droplet.tags).find(|tag| is_unknown_tag(tag)) {
+        return Err(Refusal::from(Problem::UnknownTag { tag: tag.clone() }).into());
+    }
+    let pending: Vec<&&Member> = members.iter().filter(|member| member.is_pending()).collect();
+    if pending.is_empty() {
+        return Ok(members);
+    }
+    let names = short_list(&pending, |member| escape(&member.droplet.name));
+    let is_under_way = observation.lock().is_some()
+        || awaited_clones(observation).iter().any(|member| member.is_being_created(observation.at));
+    let advice = if is_under_way { "Pass --wait" } else { "Run `dropscale doctor --fix` to finish that" };
+    Err(Failure::new(
+        Exit::Refused,
+        format!("the list would be incomplete while clones are being added ({names}). {advice}"),
+    ))
+}
+
+async fn choose_in_group<'a>(observation: &'a Observation, watched: &WatchedGroup) -> Result<Vec<&'a Member>, Failure> {
+    let members: Vec<&Member> = observation.members.iter().filter(|member| !member.stage().is_going()).collect();
+    let problem = match &watched.group {
+        _ if watched.may_lack_droplets => "may have droplets that cannot be read",
+        _ if observation.members.is_empty() => "has no droplets",
+        _ if members.is_empty() => "has only droplets that are being removed",
+        Group { manager: Some(Manager::Dropscale(_)), id, .. } if !has_all_clones(id, &watched.resources().await) => {
+            "is a cluster of dropscale. Only its configuration tells which droplets a deploy has to reach"
+        }
+        _ => return Ok(members),
+    };
+    Err(Failure::new(Exit::Failed, format!("{} {problem}", escape(&watched.group.name))))
+}
+
+/// A detached clone is outside its load balancer. It has also lost the cluster's tag, if the load balancer selects by that.
+fn has_all_clones(group: &GroupId, resources: &Resources) -> bool {
+    let GroupId::Tag(tag) = group else { return false };
+    let is_missing = |droplet: &Droplet| {
+        let is_clone = droplet.tags.iter().any(|own| owning_cluster(own) == Some(tag));
+        is_clone && !droplet.has_tag(tag) && !Stage::of_operation(droplet).is_some_and(Stage::is_going)
+    };
+    !resources.droplets.values().any(is_missing)
+}
+
+fn describe<'a>(members: &[&'a Member], ssh: &Ssh) -> Result<Vec<ListedHost<'a>>, Failure> {
+    let mut counts = BTreeMap::<String, usize>::new();
+    for member in members {
+        *counts.entry(member.droplet.name.to_lowercase()).or_default() += 1;
+    }
+    let host = |member: &&'a Member| {
+        let (name, id) = (&member.droplet.name, member.droplet.id);
+        let is_safe = name.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+        let alias = match (is_safe, counts[&name.to_lowercase()]) {
+            (true, 1) => name.clone(),
+            (true, _) => format!("{name}-{id}"),
+            (false, _) => format!("droplet-{id}"),
+        };
+        Ok(ListedHost {
+            member,
+            alias,
+            address: ssh.address_of(&member.droplet).map_err(|error| failure(member, &error))?,
+        })
+    };
+    members.iter().map(host).collect()
+}
+
+fn failure(member: &Member, error: &SshError) -> Failure {
+    Failure::new(Exit::Failed, format!("{}: {error}", escape(&member.droplet.name)))
+}
+
+fn document(ListedHost { member, address, .. }: &ListedHost<'_>, ssh: &Ssh) -> Value {
+    let droplet = &member.droplet;
+    let private_ip = droplet.addresses.iter().find(|address| !address.public).map(|address| &address.ip);
+    json!({
+        "name": droplet.name, "id": droplet.id, "address": address, "user": ssh.user, "public_ip": droplet.public_ip(),
+        "private_ip": private_ip, "role": member.role, "stage": member.stage_word(),
+    })
+}
+
+fn host_key_options(host: &ListedHost<'_>, ssh: &Ssh) -> Result<Vec<String>, Failure> {
+    ssh.host_key_options(&host.member.droplet).map_err(|error| failure(host.member, &error))
+}
+
+fn inventory(name: &str, hosts: &[ListedHost<'_>], ssh: &Ssh) -> Result<Value, Failure> {
+    let group: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
+    let mut variables = Map::new();
+    for host in hosts {
+        let options: Vec<String> = host_key_options(host, ssh)?.iter().map(|option| format!("-o {option}")).collect();
+        // `ansible_ssh_common_args` is left to the user, who may need it for a jump host.
+        let own = json!({
+            "ansible_host": host.address, "ansible_user": ssh.user, "droplet_id": host.member.droplet.id,
+            "ansible_ssh_extra_args": options.join(" "), "ansible_sftp_extra_args": options.join(" "),
+            "ansible_scp_extra_args": options.join(" "),
+        });
+        // Ansible would select this one host instead of the group.
+        let is_group = [&group, "all", "ungrouped"].contains(&host.alias.as_str());
+        variables.insert(
+            if is_group { format!("{}-{}", host.alias, host.member.droplet.id) } else { host.alias.clone() },
+            own,
+        );
+    }
+    Ok(json!({ group: { "hosts": variables.keys().collect::<Vec<_>>() }, "_meta": { "hostvars": variables } }))
+}
+
+fn ssh_config(hosts: &[ListedHost<'_>], ssh: &Ssh, console: Console) -> Result<String, Failure> {
+    let mut routes = Routes::default();
+    for host in hosts {
+        routes.add(ssh, &host.member.droplet, &host.alias).map_err(|error| failure(host.member, &error))?;
+    }
+    if routes.is_incomplete {
+        console
+            .warn("`ssh -G` failed, so your jump hosts, ports and keys are missing. `dropscale ssh` shows the error");
+    }
+    Ok(routes.text())
+}

@@ -1,0 +1,104 @@
+//! Writes the configuration file. An existing one is never overwritten: it gets another cluster at its end.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::path::Path;
+
+use crate::app::program::exit::{Exit, Failure};
+use crate::config::{Config, NewCluster, Origin, ProgramConfig};
+
+/// A configuration file with one more cluster.
+pub struct NewFile {
+    text: String,
+    /// Whether the file exists already.
+    replaces: bool,
+}
+
+impl NewFile {
+    /// Adds a cluster to the text of the file, and checks the result. Commands without `--cluster` still use the cluster that was the
+    /// only one.
+    pub fn new(path: &Path, cluster: &NewCluster, existing: &Config) -> Result<Self, Failure> {
+        let old = match fs::read_to_string(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            old => Some(old.map_err(|error| failed(path, cluster, &error))?),
+        };
+        let only = match existing.clusters.as_slice() {
+            [only] if !has_default(existing) => Some(only.spec.name.as_str()),
+            _ => None,
+        };
+        let text = cluster.add_to(old.as_deref().unwrap_or_default(), only);
+        ProgramConfig::parse(&text, &path.display().to_string())?;
+        Ok(Self { text, replaces: old.is_some() })
+    }
+
+    pub fn write(&self, path: &Path, cluster: &NewCluster) -> Result<(), Failure> {
+        let written = if self.replaces { replace(path, &self.text) } else { write_new(path, &self.text) };
+        written.map_err(|error| failed(path, cluster, &error))
+    }
+}
+
+fn failed(path: &Path, cluster: &NewCluster, error: &io::Error) -> Failure {
+    let text =
+        format!("cannot write {}: {error}. Add this to your configuration:\n\n{}", path.display(), cluster.table());
+    Failure::new(Exit::Failed, text)
+}
+
+fn has_default(config: &Config) -> bool {
+    config.settings.iter().any(|setting| setting.key == "default_cluster" && setting.origin != Origin::Default)
+}
+
+/// Creates a file that only its owner can read.
+pub fn write_new(path: &Path, text: &str) -> io::Result<()> {
+    if let Some(folder) = path.parent() {
+        fs::create_dir_all(folder)?;
+    }
+    create_private(path)?.write_all(text.as_bytes())
+}
+
+fn create_private(path: &Path) -> io::Result<File> {
+    OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)
+}
+
+/// Replaces a file in one step, so that it is complete at any time. A link stays a link. If the new file cannot have the same
+/// owner, the old one stays: the service may run as another user, who could not read the new one.
+fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let path = fs::canonicalize(path)?;
+    let old = fs::metadata(&path)?;
+    let temporary = path.with_extension("toml.new");
+    // An interrupted run may have left one.
+    let _ = fs::remove_file(&temporary);
+    let replaced = create_private(&temporary).and_then(|mut file| {
+        file.write_all(text.as_bytes())?;
+        fchown(&file, Some(old.uid()), Some(old.gid()))?;
+        file.set_permissions(old.permissions())?;
+        fs::rename(&temporary, &path)
+    });
+    if replaced.is_err() {
+        let _ = fs::remove_file(&temporary);
+    }
+    replaced
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::{PermissionsExt, chown};
+
+    use super::*;
+
+    #[test]
+    fn a_replaced_file_keeps_owner_group_and_mode() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("config.toml");
+        fs::write(&path, "old").unwrap();
+        fs::write(folder.path().join("config.toml.new"), "left by an interrupted run").unwrap();
+        // Only root can do this. Other users test the mode.
+        let _ = chown(&path, Some(1), Some(2));
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
+        let access = || fs::metadata(&path).map(|file| (file.uid(), file.gid(), file.mode())).unwrap();
+        let before = access();
+        replace(&path, "new").unwrap();
+        assert_eq!((access(), fs::read_to_string(&path).unwrap().as_str()), (before, "new"));
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+    }
+}

@@ -1,0 +1,311 @@
+//! `init`: sets up a cluster, starting from one droplet. It reads the account, proposes a cluster, creates what is missing after
+//! confirmation, and writes the configuration. `questions` asks for what cannot be read from the account, and `file` writes.
+
+mod args;
+mod file;
+mod questions;
+mod text;
+mod undo;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use args::InitArgs;
+use file::NewFile;
+use questions::Choices;
+use serde_json::json;
+use tokio_util::sync::CancellationToken;
+pub use undo::undo;
+
+use super::scale::confirm;
+use crate::app::program::cluster_flags::ClusterFlags;
+use crate::app::program::console::{Console, safe};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::json::planned;
+use crate::app::program::options::{Global, OutputFormat};
+use crate::app::program::settle::settle;
+use crate::app::program::signals::Signals;
+use crate::config::{self, ClusterConfig, Config, Environment, Flags, NewCluster, Token, example_file};
+use crate::control::doctor::{Diagnosis, MissingScopes, SCOPES, clone_differences};
+use crate::control::setup::{
+    Ceiling, Cluster, ClusterBuilder, Configured, Inventory, Proposal, ProposalError, SetupError, SetupStep, Wanted,
+};
+use crate::io::cloud::digitalocean::{Client, ClientOptions};
+use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud, Window};
+use crate::model::cluster::{Droplet, DropletSeries, DropletStatus, Image, LoadBalancer, Observation, Timing};
+use crate::model::findings::{Finding, FindingKind, findings};
+use crate::model::policy::Refusal;
+
+/// A metrics agent that works has sent something within this time.
+const METRICS_WINDOW: Duration = Duration::from_secs(900);
+
+impl From<SetupError> for Failure {
+    fn from(error: SetupError) -> Self {
+        let exit = match &error {
+            SetupError::Cloud(cause) if cause.is_unauthorized() => Exit::Unauthorized,
+            _ => Exit::Failed,
+        };
+        Self::new(exit, error.to_string())
+    }
+}
+
+impl From<ProposalError> for Failure {
+    fn from(error: ProposalError) -> Self {
+        Self::new(Exit::Usage, error.to_string())
+    }
+}
+
+/// What `init` is about to do.
+struct SetupPlan {
+    proposal: Proposal,
+    /// Whether the base droplet is powered off while its snapshot is taken.
+    power_off: bool,
+    max: usize,
+    /// The configuration file.
+    path: PathBuf,
+    /// Whether the base droplet sends metrics.
+    has_agent: bool,
+    /// The used disk space of the base droplet in GB, if it is known.
+    used_disk: Option<f64>,
+    /// Whether other commands will not find the token.
+    needs_token: bool,
+}
+
+/// What the cluster has in the end.
+struct Built {
+    snapshot: Image,
+    load_balancer: Option<LoadBalancer>,
+    is_healthy: bool,
+}
+
+impl SetupPlan {
+    fn steps(&self) -> Vec<SetupStep<'_>> {
+        self.proposal.steps(self.power_off)
+    }
+
+    fn show_requests(&self, console: Console) -> Result<Exit, Failure> {
+        let requests: Vec<_> = self.steps().iter().flat_map(SetupStep::requests).collect();
+        let text = || self.text(console.style) + &super::text::requests(&requests, console.style);
+        console.show(|| planned(&json!({ "requests": requests })), text)?;
+        Ok(Exit::Done)
+    }
+
+    /// Shows the plan and asks for confirmation, and once more before the droplet is shut down.
+    fn confirm(&self, yes: bool, console: Console) -> Result<(), Failure> {
+        if console.format == OutputFormat::Text {
+            console.print(&self.text(console.style))?;
+        }
+        confirm(yes, "Continue?", console)?;
+        if self.power_off {
+            let name = &self.proposal.base.name;
+            let question = format!("{name} will be offline for {}. Shut it down?", self.snapshot_time());
+            confirm(yes, &question, console)?;
+        }
+        Ok(())
+    }
+}
+
+pub async fn run(
+    args: &InitArgs,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<Exit, Failure> {
+    if args.print {
+        console.print(&example_file())?;
+        return Ok(Exit::Done);
+    }
+    let Some(path) = global.flags.config.clone().or_else(|| environment.default_config_path()) else {
+        return Err(Failure::new(Exit::Usage, "there is no home folder. Choose a path with --config"));
+    };
+    if *args == InitArgs::default() && !global.dry_run && !console.can_ask && !path.exists() {
+        return write_template(&path, console);
+    }
+    let existing = config::ProgramConfig::load_existing(&global.flags, environment)?.config;
+    existing.warnings.iter().for_each(|warning| console.warn(warning));
+    let choices = Choices::new(args, global)?;
+    let (token, is_from_file) = find_token(&choices, global, environment)?;
+    token.warnings.iter().for_each(|warning| console.warn(warning));
+    let client = Client::new(ClientOptions::new(existing.api_url.clone(), token.secret))?;
+    let cloud = ConsistentCloud::new(Arc::new(client.clone()), &Timing::default()).strict();
+    let report = |progress: &str| console.progress(progress);
+    let builder = ClusterBuilder::new(&cloud, &report);
+    if !global.dry_run && !existing.read_only {
+        power_on_droplets_left_off(&cloud, &builder).await?;
+    }
+    let inventory = Inventory::read(&cloud).await?;
+    let Some(mut proposal) = choices.propose(&inventory, &configured(&existing), console)? else {
+        let names: Vec<&str> = existing.clusters.iter().map(|cluster| cluster.spec.name.as_str()).collect();
+        let clusters = format!("{} already configures {}", path.display(), names.join(", "));
+        let text = format!("{clusters}. To add another cluster, choose its droplet with --droplet");
+        console.show(|| json!({ "success": true, "msg": text, "file": path }), || format!("{text}\n"))?;
+        return Ok(Exit::Done);
+    };
+    if console.format == OutputFormat::Text {
+        console.print(&text::found(&proposal, console.style))?;
+    }
+    check_power(&proposal.base)?;
+    choices.ask_port(&mut proposal, console)?;
+    // The token may not read the account.
+    let droplet_limit = client.account().await.ok().and_then(|account| account.droplet_limit);
+    let max = choices.max(&proposal, Ceiling::find(&proposal, &inventory, droplet_limit), console)?;
+    let has_agent = has_metrics(&client, &proposal.base).await?;
+    // A mistake must be found before anything is created.
+    let mut cluster = choices.new_cluster(&proposal, &inventory, max);
+    cluster.ssh_key = choices.ssh_key(&client.ssh_keys().await.unwrap_or_default(), console)?;
+    warn_about_clones(&proposal.base, &cluster, console);
+    NewFile::new(&path, &cluster, &existing)?;
+    let power_off = args.power_off && matches!(proposal.snapshot, Wanted::Missing(_));
+    let used_disk = used_disk(&client, &proposal.base).await;
+    let plan = SetupPlan { proposal, power_off, max, path, has_agent, used_disk, needs_token: is_from_file };
+    if global.dry_run {
+        return plan.show_requests(console);
+    }
+    if existing.read_only && !plan.steps().is_empty() {
+        return Err(Refusal::ReadOnly.into());
+    }
+    plan.confirm(args.yes, console)?;
+    if !plan.steps().is_empty() {
+        check_scopes(&client, &plan.steps()).await?;
+    }
+    let built = build(&builder, &plan.proposal, power_off, console).await?;
+    // An interrupted run, or a person, may have started a snapshot with another name.
+    cluster.snapshot = questions::image_name(&built.snapshot, &inventory);
+    NewFile::new(&plan.path, &cluster, &existing)?.write(&plan.path, &cluster)?;
+    let written = Flags { config: Some(plan.path.clone()), cluster: Some(cluster.name.clone()), ..Flags::default() };
+    let config = config::load_ignoring_hooks(&written, &Environment::default())?;
+    for gap in firewall_gaps(&client, &plan.proposal.base, &built, config.cluster()).await {
+        console.warn(&safe(&gap.text(), console.style));
+    }
+    settle(&cloud, &config.cluster().spec, console).await;
+    plan.show_result(&cluster, &built, &ClusterFlags::new(global, &config), console)
+}
+
+/// Finds firewalls that protect the base droplet, but not clones. Returns none if the token may not read firewalls.
+async fn firewall_gaps(client: &Client, base: &Droplet, built: &Built, cluster: &ClusterConfig) -> Vec<Finding> {
+    let mut base = base.clone();
+    // It may have been tagged only now.
+    base.tags.push(cluster.spec.tag.clone());
+    let mut firewalls = client.firewalls().await.unwrap_or_default();
+    firewalls.retain(|firewall| firewall.covers(&base));
+    let load_balancer = built.load_balancer.clone();
+    let observation = Observation { load_balancer, firewalls, ..Observation::empty(client.clock().now()) };
+    let mut findings = findings(&observation, &cluster.spec, &cluster.policy);
+    findings.retain(|finding| matches!(finding.kind, FindingKind::FirewallGap { .. }));
+    findings
+}
+
+/// Writes a configuration to complete by hand, for scripts that set up machines. It needs no account.
+fn write_template(path: &Path, console: Console) -> Result<Exit, Failure> {
+    file::write_new(path, &example_file())
+        .map_err(|error| Failure::new(Exit::Failed, format!("cannot write {}: {error}", path.display())))?;
+    let msg = format!("Wrote {}. Enter the names of your droplet, snapshot and load balancer in it", path.display());
+    console.show(|| json!({ "success": true, "msg": msg, "file": path }), || format!("{msg}\n"))?;
+    Ok(Exit::Done)
+}
+
+/// Powers on the droplets that an interrupted run has shut down for a snapshot.
+async fn power_on_droplets_left_off(cloud: &ConsistentCloud, builder: &ClusterBuilder<'_>) -> Result<(), Failure> {
+    for droplet in Inventory::read(cloud).await?.left_off() {
+        builder.power_on(droplet).await?;
+    }
+    Ok(())
+}
+
+/// A droplet that is off cannot become healthy.
+fn check_power(base: &Droplet) -> Result<(), Failure> {
+    if base.status == DropletStatus::Active {
+        return Ok(());
+    }
+    let (name, id, status) = (&base.name, base.id, base.status);
+    let text = format!("{name} is {status}. Power it on first: `doctl compute droplet-action power-on {id}`");
+    Err(Failure::new(Exit::Refused, text))
+}
+
+/// Fails before anything is created if the token lacks a scope for a step, or for scaling the cluster afterwards.
+async fn check_scopes(client: &Client, steps: &[SetupStep<'_>]) -> Result<(), Failure> {
+    let mut missing = client.missing_write_scopes().await;
+    missing.retain(|scope| SCOPES.contains(scope) || steps.iter().any(|step| step.scope() == Some(scope)));
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let Diagnosis { problem, solution, .. } = MissingScopes(missing).explain();
+    Err(Failure::new(Exit::Unauthorized, format!("{problem}. {solution}")))
+}
+
+/// Creates what is missing. Only while a droplet is off, signals do not end the program immediately.
+async fn build(
+    builder: &ClusterBuilder<'_>,
+    proposal: &Proposal,
+    power_off: bool,
+    console: Console,
+) -> Result<Built, Failure> {
+    let stop = CancellationToken::new();
+    let work = async {
+        if !proposal.needs_load_balancer {
+            let snapshot = builder.build_for_jobs(proposal, power_off, &stop).await?;
+            return Ok(Built { snapshot, load_balancer: None, is_healthy: true });
+        }
+        let Cluster { snapshot, load_balancer, is_healthy } = builder.build(proposal, power_off, &stop).await?;
+        Ok::<_, SetupError>(Built { snapshot, load_balancer: Some(load_balancer), is_healthy })
+    };
+    if !power_off {
+        return Ok(work.await?);
+    }
+    let built = Signals::listen()?.guard(work, &stop, console).await.map_err(|_| {
+        let (name, id) = (&proposal.base.name, proposal.base.id);
+        let power_on = format!("`doctl compute droplet-action power-on {id}`");
+        Failure::new(Exit::Failed, format!("{name} may be off. Run `dropscale init` again, or {power_on}"))
+    })?;
+    Ok(built?)
+}
+
+/// Finds the token as all commands do, or else in the `.env` file. Returns true for the latter.
+fn find_token(choices: &Choices, global: &Global, environment: &Environment) -> Result<(Token, bool), Failure> {
+    match (config::token(&global.flags, environment), &choices.env_file) {
+        (Err(config::TokenError::Missing { .. }), Some(file)) => Ok((config::token(&global.flags, file)?, true)),
+        (token, _) => Ok((token?, false)),
+    }
+}
+
+fn configured(existing: &Config) -> Configured {
+    let of_each = |value: fn(&config::ClusterConfig) -> &String| existing.clusters.iter().map(value).cloned().collect();
+    Configured {
+        names: of_each(|cluster| &cluster.spec.name),
+        tags: of_each(|cluster| &cluster.spec.tag),
+        prefixes: of_each(|cluster| &cluster.spec.clone_prefix),
+    }
+}
+
+/// Says what clones will lack or repeat, before a snapshot is taken.
+fn warn_about_clones(base: &Droplet, cluster: &NewCluster, console: Console) {
+    for Diagnosis { problem, consequence, solution, .. } in clone_differences(base, |tag| *tag == cluster.tag) {
+        console.warn(&safe(&format!("{problem}. {consequence} {solution}"), console.style));
+    }
+    if cluster.ssh_key.is_none() {
+        console
+            .warn("without `clone.ssh_keys`, clones get an expired root password, and `run` and `logs` can fail there");
+    }
+}
+
+/// Returns true if the droplet's metrics agent has sent something recently.
+async fn has_metrics(client: &Client, droplet: &Droplet) -> Result<bool, CloudError> {
+    let series = client.droplet_series(droplet.id, DropletSeries::MemoryAvailable, recently(client)).await?;
+    Ok(series.iter().any(|series| !series.samples.is_empty()))
+}
+
+/// Returns how many GB are used on a droplet's disk. Volumes do not count, since snapshots do not contain them.
+async fn used_disk(client: &Client, droplet: &Droplet) -> Option<f64> {
+    let newest = async |series| {
+        let all = client.droplet_series(droplet.id, series, recently(client)).await.ok()?;
+        let root = all.iter().find(|series| series.labels.get("mountpoint").is_some_and(|path| path == "/"))?;
+        Some(root.samples.last()?.value / f64::from(1 << 30))
+    };
+    Some(newest(DropletSeries::FilesystemSize).await? - newest(DropletSeries::FilesystemFree).await?)
+}
+
+fn recently(client: &Client) -> Window {
+    let end = client.clock().now();
+    Window { start: end.checked_sub(METRICS_WINDOW).unwrap_or(end), end }
+}

@@ -1,0 +1,227 @@
+//! What the user decides: by flags, by the `.env` file of `scale.go`, or by answers. Everything else is proposed.
+
+use std::fmt::Display;
+
+use super::InitArgs;
+use crate::app::program::console::{Console, safe};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::options::Global;
+use crate::config::{self, ClusterConfig, Environment, Flags, NewCluster};
+use crate::control::setup::{
+    Candidate, Ceiling, Configured, Inventory, Proposal, ProposalError, Wanted, Wishes, propose,
+};
+use crate::io::cloud::SshKey;
+use crate::model::cluster::{Image, plural};
+use crate::model::policy::Policy;
+use crate::util::suggest::nearest;
+
+/// The choices so far.
+pub struct Choices {
+    args: InitArgs,
+    wishes: Wishes,
+    max: Option<usize>,
+    /// The variables of the `.env` file.
+    pub env_file: Option<Environment>,
+    /// The cluster that they configure.
+    from_env: Option<ClusterConfig>,
+}
+
+impl Choices {
+    /// Returns the choices of the command line. Flags override the `.env` file.
+    pub fn new(args: &InitArgs, global: &Global) -> Result<Self, Failure> {
+        let env_file = args.from_env.as_deref().map(Environment::from_env_file).transpose();
+        let env_file = env_file.map_err(|error| Failure::new(Exit::Usage, error))?;
+        let from_env = match &env_file {
+            Some(variables) => config::load_ignoring_hooks(&Flags::default(), variables)?.clusters.pop(),
+            None => None,
+        };
+        let spec = from_env.as_ref().map(|cluster| &cluster.spec);
+        let choose = |flag: &Option<String>, value: Option<&String>| flag.as_ref().or(value).cloned();
+        let wishes = Wishes {
+            name: global.flags.cluster.clone(),
+            base: choose(&args.droplet, spec.map(|spec| &spec.base_droplet)),
+            tag: choose(&args.tag, spec.map(|spec| &spec.tag)),
+            snapshot: choose(&args.snapshot, spec.map(|spec| &spec.snapshot)),
+            clone_prefix: choose(&args.prefix, spec.map(|spec| &spec.clone_prefix)),
+            load_balancer: choose(&args.load_balancer, spec.map(|spec| &spec.load_balancer)),
+            is_without_load_balancer: args.no_load_balancer,
+            port: args.port,
+            health_path: args.health_path.clone(),
+        };
+        let max = args.max.map(usize::from).or(from_env.as_ref().map(|cluster| cluster.policy.max));
+        Ok(Self { args: args.clone(), wishes, max, env_file, from_env })
+    }
+
+    /// Returns the proposed cluster, or `None` if there is only what is configured already. Asks which droplet to start from if that
+    /// is unclear.
+    pub fn propose(
+        &self,
+        inventory: &Inventory,
+        configured: &Configured,
+        console: Console,
+    ) -> Result<Option<Proposal>, Failure> {
+        self.check_env_file(inventory)?;
+        let mut proposal = propose(inventory, &self.wishes, configured);
+        if let Err(ProposalError::SeveralDroplets(candidates)) = &proposal {
+            if self.can_ask(console) {
+                let base = Some(ask_droplet(candidates, console)?);
+                proposal = propose(inventory, &Wishes { base, ..self.wishes.clone() }, configured);
+            } else if !configured.names.is_empty() {
+                return Ok(None);
+            }
+        }
+        match proposal {
+            Err(ProposalError::AlreadyConfigured(_)) => Ok(None),
+            proposal => Ok(Some(proposal?)),
+        }
+    }
+
+    /// Fails if the `.env` file names something that does not exist. Such a file describes a complete cluster, so the name is a
+    /// mistake, and nothing must be created with it.
+    fn check_env_file(&self, inventory: &Inventory) -> Result<(), Failure> {
+        let Some(ClusterConfig { spec, .. }) = &self.from_env else { return Ok(()) };
+        let (droplets, snapshots, balancers) = (&inventory.droplets, &inventory.snapshots, &inventory.load_balancers);
+        let tags = droplets.iter().flat_map(|droplet| droplet.tags.clone()).collect();
+        let snapshots = snapshots.iter().flat_map(|image| [image.name.clone(), image.id.to_string()]).collect();
+        let balancers =
+            balancers.iter().flat_map(|balancer| [balancer.name.clone(), balancer.id.to_string()]).collect();
+        let checks: [(_, _, _, _, Vec<String>); 3] = [
+            (&self.args.tag, "CLUSTER_TAG", "tag", &spec.tag, tags),
+            (&self.args.snapshot, "SNAPSHOT", "snapshot", &spec.snapshot, snapshots),
+            (&self.args.load_balancer, "LOAD_BALANCER", "load balancer", &spec.load_balancer, balancers),
+        ];
+        for (flag, variable, kind, name, known) in checks {
+            if flag.is_none() && !known.contains(name) {
+                let flag_name = kind.replace(' ', "-");
+                let near = nearest(name, known.iter().map(String::as_str));
+                let near = near.map_or_else(String::new, |near| format!(" (did you mean {near:?}?)"));
+                let advice = format!("Correct {variable}, or pass --{flag_name} NAME to create one");
+                return Err(Failure::new(Exit::Usage, format!("there is no {kind} {name:?}{near}. {advice}")));
+            }
+        }
+        Ok(())
+    }
+
+    fn can_ask(&self, console: Console) -> bool {
+        console.can_ask && !self.args.yes
+    }
+
+    /// Returns the ID of the key for new droplets. It gives access to all of them, so only a person can choose between several.
+    pub fn ssh_key(&self, keys: &[SshKey], console: Console) -> Result<Option<String>, Failure> {
+        let mut number = usize::from(keys.len() == 1);
+        if keys.len() > 1 && self.can_ask(console) {
+            console.note("Which SSH key may log in to new droplets as root?");
+            for (number, name) in std::iter::once("none").chain(keys.iter().map(|key| key.name.as_str())).enumerate() {
+                console.note(&safe(&format!("  {number}) {name}"), console.style));
+            }
+            number = ask_number("Number", 0, 0..=keys.len(), console)?;
+        }
+        Ok(number.checked_sub(1).and_then(|index| keys.get(index)).map(|key| key.id.to_string()))
+    }
+
+    /// Asks for the port of a new load balancer.
+    pub fn ask_port(&self, proposal: &mut Proposal, console: Console) -> Result<(), Failure> {
+        if let Wanted::Missing(new) = &mut proposal.load_balancer
+            && proposal.needs_load_balancer
+            && self.wishes.port.is_none()
+            && self.can_ask(console)
+        {
+            console.note("A new load balancer will send HTTP requests to your droplets.");
+            let port = ask_number(&format!("Port on which {} answers", proposal.base.name), 80, 1..=65535, console)?;
+            new.port = port.try_into().unwrap_or(new.port);
+        }
+        Ok(())
+    }
+
+    /// Returns the maximum number of droplets. The proposed one is within the ceiling, and a larger choice gets a warning.
+    pub fn max(&self, proposal: &Proposal, ceiling: Option<Ceiling>, console: Console) -> Result<usize, Failure> {
+        let mut default = Policy::default().max.max((proposal.others.len() + 1) * 2);
+        if let Some(ceiling) = ceiling.filter(|ceiling| self.max.is_none() && ceiling.droplets < default) {
+            default = ceiling.droplets;
+            console.warn(&format!("the proposed maximum is only {default}, because {}", ceiling.cause));
+        }
+        let max = match self.max {
+            Some(max) => max,
+            None if self.can_ask(console) => {
+                let price =
+                    proposal.base.size.price.map_or_else(String::new, |p| format!(", at ${:.2}/mo each", p.monthly));
+                console.note(&format!("Autoscaling never runs more droplets than the maximum{price}."));
+                ask_number("Maximum number of droplets", default, 1..=1000, console)?
+            }
+            None => default,
+        };
+        if let Some(Ceiling { droplets, cause }) = ceiling.filter(|ceiling| ceiling.droplets < max) {
+            console.warn(&format!("the cluster cannot grow beyond {}, because {cause}", plural(droplets, "droplet")));
+        }
+        Ok(max)
+    }
+
+    /// Returns the configuration of the cluster. One that `scale.go` managed keeps its thresholds and its cooldown.
+    pub fn new_cluster(&self, proposal: &Proposal, inventory: &Inventory, max: usize) -> NewCluster {
+        let policy = self.from_env.as_ref().map(|cluster| &cluster.policy);
+        let base = &proposal.base;
+        NewCluster {
+            name: proposal.name.clone(),
+            tag: proposal.tag.clone(),
+            base_droplet: name_or_id(&base.name, &base.id, inventory.droplets.iter().map(|droplet| &droplet.name)),
+            snapshot: match &proposal.snapshot {
+                Wanted::Found(image) => image_name(image, inventory),
+                Wanted::Missing(name) => name.clone(),
+            },
+            clone_prefix: proposal.clone_prefix.clone(),
+            load_balancer: match &proposal.load_balancer {
+                _ if !proposal.needs_load_balancer => String::new(),
+                Wanted::Found(lb) => {
+                    name_or_id(&lb.name, &lb.id, inventory.load_balancers.iter().map(|other| &other.name))
+                }
+                Wanted::Missing(new) => new.name.clone(),
+            },
+            ssh_key: None,
+            max,
+            scaling_interval: policy.map_or(Policy::default().scaling_interval, |policy| policy.scaling_interval),
+            thresholds: policy.map(|policy| (policy.scale_up.clone(), policy.scale_down.clone())),
+        }
+    }
+}
+
+/// Returns how the configuration refers to a snapshot.
+pub fn image_name(image: &Image, inventory: &Inventory) -> String {
+    name_or_id(&image.name, &image.id, inventory.snapshots.iter().map(|other| &other.name))
+}
+
+/// Returns the name, or the id if several resources have the name.
+fn name_or_id<'a>(name: &String, id: &impl Display, names: impl Iterator<Item = &'a String>) -> String {
+    if names.filter(|other| *other == name).count() > 1 { id.to_string() } else { name.clone() }
+}
+
+/// Asks which droplet to start from. Returns its id.
+fn ask_droplet(candidates: &[Candidate], console: Console) -> Result<String, Failure> {
+    console.note("New droplets will be copies of an existing one. Which one runs your application?");
+    for (number, Candidate { droplet, balancer }) in (1..).zip(candidates) {
+        let balancer = balancer.as_ref().map_or_else(String::new, |(name, count)| match count {
+            1 => format!(", behind load balancer {name}"),
+            _ => format!(", one of {count} behind load balancer {name}"),
+        });
+        let line = format!("  {number}) {} ({}{balancer})", droplet.name, droplet.size.slug);
+        console.note(&safe(&line, console.style));
+    }
+    let number = ask_number("Number", 1, 1..=candidates.len(), console)?;
+    let chosen = candidates.get(number - 1).map(|candidate| candidate.droplet.id.to_string());
+    chosen.ok_or_else(|| Failure::new(Exit::Usage, "there is no such droplet"))
+}
+
+/// Asks until the answer is a number in the range.
+fn ask_number(
+    question: &str,
+    default: usize,
+    range: std::ops::RangeInclusive<usize>,
+    console: Console,
+) -> Result<usize, Failure> {
+    loop {
+        let answer = console.ask(&safe(question, console.style), &default.to_string())?;
+        match answer.parse() {
+            Ok(number) if range.contains(&number) => return Ok(number),
+            _ => console.note(&format!("Enter a number from {} to {}.", range.start(), range.end())),
+        }
+    }
+}

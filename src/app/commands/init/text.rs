@@ -1,0 +1,151 @@
+//! The texts of `init`: its plan and its result.
+
+use std::fmt::Write;
+
+use serde_json::json;
+
+use super::{Built, SetupPlan};
+use crate::app::program::cluster_flags::ClusterFlags;
+use crate::app::program::console::{Console, Ink, Style, safe};
+use crate::app::program::exit::{Exit, Failure};
+use crate::config::NewCluster;
+use crate::control::setup::{Proposal, SNAPSHOT_TIME, SetupStep, Wanted};
+use crate::model::cluster::{Droplet, LoadBalancer, plural, short_list};
+
+/// Describes what was found.
+pub fn found(proposal: &Proposal, style: Style) -> String {
+    let base = &proposal.base;
+    let droplet = format!("{} ({} in {})", base.name, base.size.slug, base.region);
+    let found = match &proposal.load_balancer {
+        Wanted::Missing(_) => format!("Found droplet {droplet}."),
+        Wanted::Found(balancer) if proposal.others.is_empty() => {
+            format!("Found droplet {droplet} and load balancer {}.", balancer.name)
+        }
+        Wanted::Found(balancer) => {
+            let count = proposal.others.len() + 1;
+            format!("Found {count} droplets behind load balancer {}. The base droplet is {droplet}.", balancer.name)
+        }
+    };
+    let snapshot = match &proposal.snapshot {
+        Wanted::Found(image) => {
+            let taken =
+                image.created_at.map_or_else(String::new, |at| format!(", taken on {}", at.strftime("%Y-%m-%d")));
+            format!(" New droplets will be created from the snapshot {}{taken}.", image.name)
+        }
+        Wanted::Missing(_) => String::new(),
+    };
+    safe(&format!("{found}{snapshot}"), style) + "\n\n"
+}
+
+impl SetupPlan {
+    /// Describes what will be done, with prices.
+    pub fn text(&self, style: Style) -> String {
+        let base = &self.proposal.base;
+        let mut text = format!("To set up the cluster {}, dropscale will:\n", self.proposal.name);
+        for step in self.steps() {
+            let price = match step.monthly() {
+                0.0 => String::new(),
+                monthly if matches!(step, SetupStep::TakeSnapshot { .. }) => format!(" (at most ${monthly:.2}/mo)"),
+                monthly => format!(" (${monthly:.2}/mo)"),
+            };
+            let _ = writeln!(text, "  - {}{price}", step.describe());
+        }
+        let _ = writeln!(text, "  - Write the configuration to {}", self.path.display());
+        if let Wanted::Missing(_) = &self.proposal.snapshot {
+            let _ = writeln!(text, "The snapshot takes {}.", self.snapshot_time());
+        }
+        let price = base.size.price.map_or_else(String::new, |price| {
+            let max = f64::from(u32::try_from(self.max).unwrap_or(u32::MAX));
+            format!(", for ${:.2} to ${:.2} a month", price.monthly, price.monthly * max)
+        });
+        let _ = writeln!(text, "Autoscaling can then run 1 to {}{price}.", plural(self.max, "droplet"));
+        let mut text: String = text.lines().map(|line| safe(line, style) + "\n").collect();
+        if !self.has_agent {
+            let warning = safe(&self.agent_warning(), style);
+            let _ = writeln!(text, "{}: {warning}", style.paint(Ink::Warning, "warning"));
+        }
+        text
+    }
+
+    /// Estimates how long the snapshot takes.
+    pub fn snapshot_time(&self) -> String {
+        match self.used_disk.map(|used| used.ceil().max(1.0)) {
+            Some(used) => format!("about {used} to {} minutes", used * 3.0),
+            None => SNAPSHOT_TIME.to_owned(),
+        }
+    }
+
+    fn others_in<'a>(&'a self, tag: &'a str) -> impl Iterator<Item = &'a Droplet> {
+        self.proposal.others.iter().filter(|droplet| droplet.has_tag(tag))
+    }
+
+    fn agent_warning(&self) -> String {
+        let base = &self.proposal.base;
+        let install = base.install_agent_command();
+        format!("{} sends no metrics, so it cannot be autoscaled. Install the metrics agent: `{install}`", base.name)
+    }
+
+    fn health_warning(&self, balancer: &LoadBalancer) -> String {
+        let base = &self.proposal.base;
+        let command = balancer.health_check_command(base);
+        format!("{} is not reported as healthy. It gets requests only if `{command}` shows status 200", base.name)
+    }
+
+    /// Shows what was created and what to do next.
+    pub fn show_result(
+        &self,
+        new: &NewCluster,
+        cluster: &Built,
+        flags: &ClusterFlags,
+        console: Console,
+    ) -> Result<Exit, Failure> {
+        let done: Vec<String> = self.steps().iter().map(SetupStep::describe).collect();
+        let state = if cluster.is_healthy { "ready" } else { "set up" };
+        let msg = format!("The cluster {} is {state}", new.name);
+        let address = cluster.load_balancer.as_ref().and_then(|balancer| balancer.ip.as_deref());
+        let document = || {
+            json!({
+                "success": true, "msg": msg, "file": self.path, "cluster": new.name, "tag": new.tag,
+                "base_droplet": new.base_droplet, "snapshot": new.snapshot, "load_balancer": cluster.load_balancer.as_ref().map(|_| &new.load_balancer),
+                "ip": address, "done": done, "has_metrics_agent": self.has_agent,
+            })
+        };
+        let text = || {
+            let mut next = Vec::new();
+            next.extend((!self.has_agent).then(|| self.agent_warning()));
+            match &cluster.load_balancer {
+                Some(balancer) => {
+                    next.extend((!cluster.is_healthy).then(|| flags.complete(&self.health_warning(balancer))));
+                }
+                None => next.push(format!(
+                    "Set `clone.drain` in {}. Until then, no clone is removed automatically",
+                    self.path.display()
+                )),
+            }
+            if self.needs_token {
+                next.push(
+                    "Pass the API token to other commands: `export API_TOKEN=…`. The configuration does not contain it"
+                        .to_owned(),
+                );
+            }
+            if let (Wanted::Missing(_), Some(ip)) = (&self.proposal.load_balancer, address) {
+                next.push(format!("Point your domain to the new load balancer: {ip}"));
+            }
+            let others: Vec<&str> = self.others_in(&new.tag).map(|droplet| droplet.name.as_str()).collect();
+            if !others.is_empty() {
+                let command = flags.command(&format!("adopt {}", others.join(" ")));
+                next.push(format!("Let autoscaling also remove {}: `{command}`", short_list(&others, |name| *name)));
+            }
+            next.push(format!("Check the cluster: `{}`", flags.command("doctor")));
+            next.push(format!("Start autoscaling: `{}`", flags.command("auto --watch")));
+            let place = address.map_or_else(String::new, |ip| format!(" at http://{ip}"));
+            let mut text = format!("\n{}{place}. Next:\n", console.style.paint(Ink::Good, &safe(&msg, console.style)));
+            for line in next {
+                let _ = writeln!(text, "  - {}", safe(&line, console.style));
+            }
+            text
+        };
+        console.show(document, text)?;
+        Ok(Exit::Done)
+    }
+}

@@ -1,0 +1,345 @@
+//! Starts the terminal interface. It runs on the main thread, and the worker on another one.
+
+use std::collections::BTreeSet;
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::runtime::Runtime;
+use tokio::sync::{mpsc, watch};
+use tokio::time::sleep;
+
+use crate::app::program::cluster_flags::ClusterFlags;
+use crate::app::program::config_watch::{ConfigWatch, keep_identity};
+use crate::app::program::console::{Console, Style, safe};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::lookup::{Opened, Sought};
+use crate::app::program::options::{ColorChoice, Global};
+use crate::app::program::session::{Session, random_nonces, shut_down};
+use crate::app::program::subject::Unconfigured;
+use crate::app::program::unfinished::unfinished;
+use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, current_value};
+use crate::control::recording::{Recorder, record_state};
+use crate::control::worker::{self, AccountSetup, ClusterSetup, Command, Handle, Setup};
+use crate::io::cloud::digitalocean::Client;
+use crate::io::ssh::ConfiguredHooks;
+use crate::model::cluster::Group;
+use crate::tui::{self, Colors, Options, Theme, ThemeError, TuiError};
+use crate::util::text::add_flags;
+
+/// How long a running operation may take to release its lock when the user quits.
+const STOP_TIMEOUT: Duration = Duration::from_millis(800);
+
+/// How often the configuration file is checked for changes.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+impl From<TuiError> for Failure {
+    fn from(error: TuiError) -> Self {
+        let exit = if matches!(error, TuiError::NotATerminal { .. }) { Exit::Usage } else { Exit::Failed };
+        Self::new(exit, error.to_string())
+    }
+}
+
+/// Shows the configured clusters, or else the account.
+pub fn run(global: &Global, environment: &Environment, console: Console) -> Result<Exit, Failure> {
+    let Some(account) = Unconfigured::open(global, environment, console)? else {
+        return show_clusters(&Session::open_all(global, environment, console)?, None, global, environment, console);
+    };
+    let runtime = runtime()?;
+    let find = |name: &String| runtime.block_on(account.list(console))?.find_group(name);
+    let group = global.flags.cluster.as_ref().map(find).transpose()?;
+    watch_account(runtime, &account, group, None, global, environment, console)
+}
+
+/// Starts with the live page of a cluster or a group.
+pub fn show_live(
+    wanted: Sought<'_>,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let (runtime, page) = (runtime()?, Some("live"));
+    match runtime.block_on(Box::pin(Opened::find(wanted, global, environment, console)))? {
+        Opened::Cluster(session) => {
+            drop(runtime);
+            show_clusters(&session, page, global, environment, console)
+        }
+        Opened::Group(watched) => {
+            watch_account(runtime, &watched.account, Some(watched.group), page, global, environment, console)
+        }
+    }
+}
+
+fn watch_account(
+    runtime: Runtime,
+    account: &Unconfigured,
+    group: Option<Group>,
+    first_page: Option<&'static str>,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let cluster = usize::from(group.is_some());
+    let setup = Setup {
+        account: Some(AccountSetup { group, ..AccountSetup::default() }),
+        focus: Some(cluster),
+        ..Setup::new(Vec::new(), random_nonces())
+    };
+    let options = with_config(&account.config, options(global, Some(&account.config), environment, console)?);
+    let command_flags = ClusterFlags::with_cluster(global, None).to_string();
+    let handle = start(&runtime, Arc::clone(&account.client), setup);
+    repeat_warnings(&handle, &account.config, global, environment);
+    show(runtime, &handle, watch::channel(Options { cluster, first_page, command_flags, ..options }).1, None)
+}
+
+fn show_clusters(
+    session: &Session,
+    first_page: Option<&'static str>,
+    global: &Global,
+    environment: &Environment,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let config = &session.config;
+    let clusters = config.clusters.iter().map(|cluster| ClusterSetup {
+        spec: Arc::clone(&cluster.spec),
+        policy: Arc::clone(&cluster.policy),
+        // A command that opens a page is for looking.
+        auto: cluster.auto && first_page.is_none(),
+    });
+    let setup = Setup {
+        account: Some(AccountSetup { timing: config.cluster().spec.timing.clone(), group: None }),
+        focus: Some(config.selected()),
+        read_only: config.read_only,
+        dry_run: session.dry_run,
+        journal_writer: session.journal_writer(),
+        live: Some(Arc::new(Arc::clone(&session.hooks))),
+        ..Setup::new(clusters.collect(), random_nonces())
+    };
+    let shows_clusters = config.chosen.is_none() && config.clusters.len() > 1;
+    let options = with_config(config, options(global, Some(config), environment, console)?);
+    let command_flags = ClusterFlags::with_cluster(global, None).to_string();
+    let (options, shown) =
+        watch::channel(Options { cluster: config.selected(), shows_clusters, first_page, command_flags, ..options });
+    let runtime = runtime()?;
+    let handle = start(&runtime, Arc::clone(&session.client), setup);
+    repeat_warnings(&handle, config, global, environment);
+    let flags = Flags { any_cluster: true, ..global.flags.clone() };
+    let source = (flags, environment.clone(), Arc::clone(&session.hooks));
+    runtime.spawn(follow_configuration(config.clone(), source, handle.commands.clone(), options));
+    show(runtime, &handle, shown, session.recorder.clone())
+}
+
+/// Shows the warnings about which account is used on its page and in the selected cluster. The interface covers what was printed.
+fn repeat_warnings(handle: &Handle, config: &Config, global: &Global, environment: &Environment) {
+    let address = config::api_url_warning(config, &global.flags, environment);
+    for problem in address.into_iter().chain(config::team_warning(&global.flags, environment)) {
+        for cluster in BTreeSet::from([config.selected(), config.clusters.len()]) {
+            // The queue is still empty.
+            let _ = handle.commands.try_send(Command::ReportConfiguration { cluster, problem: problem.clone() });
+        }
+    }
+}
+
+/// Applies changes of the configuration file while the interface is open.
+async fn follow_configuration(
+    mut config: Config,
+    (flags, environment, hooks): (Flags, Environment, Arc<ConfiguredHooks>),
+    commands: mpsc::Sender<Command>,
+    options: watch::Sender<Options>,
+) {
+    let mut watch = ConfigWatch::new(&config);
+    while !commands.is_closed() {
+        sleep(CHECK_INTERVAL).await;
+        if !watch.is_changed().await {
+            continue;
+        }
+        let Some(new) = watch.load(&flags, &environment).await else { continue };
+        let new = new.inspect(|new| hooks.configure(&new.config.ssh, &new.hooks)).map(|new| new.config);
+        for command in apply_configuration(&mut config, new, &options) {
+            // The interface is closing.
+            let _ = commands.send(command).await;
+        }
+    }
+}
+
+/// Returns the commands that tell the worker about a changed configuration.
+fn apply_configuration(
+    config: &mut Config,
+    new: Result<Config, ConfigErrors>,
+    options: &watch::Sender<Options>,
+) -> Vec<Command> {
+    let cluster = config.selected();
+    let report = |problem| Command::ReportConfiguration { cluster, problem };
+    let mut new = match new {
+        Ok(new) => new,
+        Err(errors) => {
+            return vec![report(format!("Keeping the old configuration, because the new one is invalid: {errors}"))];
+        }
+    };
+    let mut waiting = keep_identity(&mut new, config);
+    let mut commands = Vec::new();
+    for (index, old) in config.clusters.iter_mut().enumerate() {
+        let Some(new) = new.clusters.iter().find(|new| new.spec.name == old.spec.name) else { continue };
+        if (&new.spec, &new.policy) != (&old.spec, &old.policy) {
+            let setup = ClusterSetup { spec: Arc::clone(&new.spec), policy: Arc::clone(&new.policy), auto: new.auto };
+            commands.push(Command::Configure { cluster: index, setup });
+            *old = new.clone();
+        }
+    }
+    if !config.clusters.iter().map(|old| &old.spec.name).eq(new.clusters.iter().map(|new| &new.spec.name)) {
+        waiting.push("list of clusters".to_owned());
+    }
+    if !waiting.is_empty() {
+        commands.push(report(format!("Restart dropscale to use the new {}", waiting.join(", "))));
+    }
+    options.send_modify(|options| *options = with_config(&new, options.clone()));
+    commands
+}
+
+/// Returns the options of the terminal interface, from flags, configuration and environment. The demo has no configuration. An
+/// invalid theme in the configuration is only a warning.
+pub fn options(
+    global: &Global,
+    config: Option<&Config>,
+    environment: &Environment,
+    console: Console,
+) -> Result<Options, Failure> {
+    let variable = |name: &str| environment.variable(name).map(str::to_owned);
+    let colors = match global.color {
+        ColorChoice::Auto => config.and_then(|config| Colors::parse(&config.colors)),
+        ColorChoice::Always => Some(Colors::of_terminal(variable).max(Colors::Basic)),
+        ColorChoice::Never => Some(Colors::None),
+    };
+    let name = global.flags.theme.as_deref().or(config.map(|config| config.theme.as_str()));
+    let theme = match name.map(|name| theme(name, global, config, environment)).transpose() {
+        Ok(theme) => theme.unwrap_or_default(),
+        Err(error) if global.flags.theme.is_some() => return Err(Failure::new(Exit::Usage, error.to_string())),
+        Err(error) => {
+            console.warn(&describe_theme_error(&error, config));
+            Theme::default()
+        }
+    };
+    Ok(Options { mouse: global.flags.mouse, ..Options::detect(theme, colors, global.ascii, variable) })
+}
+
+/// Loads a theme by path or name. The user's own themes take precedence. Paths in the configuration are relative to its file,
+/// paths in a flag to the current directory.
+fn theme(name: &str, global: &Global, config: Option<&Config>, environment: &Environment) -> Result<Theme, ThemeError> {
+    let file = config.and_then(|config| config.file.clone()).or_else(|| environment.default_config_path());
+    let folder = file.as_deref().and_then(Path::parent).map(Path::to_owned).unwrap_or_default();
+    if name.contains('/') || Path::new(name).extension().is_some_and(|extension| extension == "toml") {
+        let folder = if global.flags.theme.is_some() { Path::new("") } else { &folder };
+        return Theme::load(&environment.resolve(name, folder));
+    }
+    let own = folder.join("themes").join(format!("{name}.toml"));
+    if own.exists() { Theme::load(&own) } else { Theme::named(current_value("theme", name)) }
+}
+
+/// Describes an invalid theme, with the place where it is configured.
+fn describe_theme_error(error: &ThemeError, config: Option<&Config>) -> String {
+    let setting = config.and_then(|config| config.settings.iter().find(|setting| setting.key == "theme"));
+    let origin = setting.map(|setting| setting.origin.clone());
+    ConfigError { origin, text: error.to_string() }.to_string()
+}
+
+/// Adds the settings of a configuration that the demo uses as well.
+pub fn with_config(config: &Config, options: Options) -> Options {
+    let mouse = options.mouse || config.mouse;
+    let has_braille = options.has_braille && config.charts == "braille";
+    let (columns, ssh) = (config.columns.clone(), config.ssh.clone());
+    Options { keymap: config.keymap.clone(), columns, mouse, ssh, is_live: config.live, has_braille, ..options }
+}
+
+/// The runtime of the worker. One thread is enough, since the worker mostly waits for the API.
+pub fn runtime() -> Result<Runtime, Failure> {
+    tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .thread_name("worker")
+        .enable_all()
+        .build()
+        .map_err(|error| Failure::new(Exit::Failed, format!("cannot start the async runtime: {error}")))
+}
+
+/// Starts the worker on its runtime.
+pub fn start(runtime: &Runtime, cloud: Arc<Client>, setup: Setup) -> Handle {
+    let _context = runtime.enter();
+    worker::start(cloud, setup)
+}
+
+/// Runs the interface until the user quits, and ends the worker.
+pub fn show(
+    runtime: Runtime,
+    handle: &Handle,
+    options: watch::Receiver<Options>,
+    recorder: Option<Arc<Recorder>>,
+) -> Result<Exit, Failure> {
+    if let Some(recorder) = &recorder {
+        runtime.spawn(record_state(Arc::clone(recorder), handle.state.clone()));
+    }
+    let style = Style { ascii: options.borrow().ascii, ..Style::default() };
+    let command_flags = options.borrow().command_flags.clone();
+    let send_order = |cluster, order| handle.order(cluster, order);
+    let shown = tui::run_with_orders(handle.state.clone(), handle.commands.clone(), &send_order, options, recorder);
+    let state = handle.state.clone();
+    let before = Arc::clone(&state.borrow());
+    runtime.block_on(handle.stop(STOP_TIMEOUT));
+    shut_down(runtime);
+    if matches!(shown, Ok(tui::TuiExit::Quit | tui::TuiExit::Signal(_))) {
+        for line in unfinished(&before, &state.borrow()) {
+            // If this cannot be printed, `status` still reports it.
+            let _ = writeln!(io::stderr(), "{}", safe(&add_flags(&line, &command_flags), style));
+        }
+    }
+    Ok(match shown?.code() {
+        0 => Exit::Done,
+        code => Exit::Signal(code),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+    use crate::app::commands::Cli;
+
+    #[test]
+    fn themes_are_found_by_name_and_by_path() {
+        let home = tempfile::tempdir().unwrap();
+        let themes = home.path().join(".config/dropscale/themes");
+        std::fs::create_dir_all(&themes).unwrap();
+        std::fs::write(themes.join("own.toml"), "ok = 34").unwrap();
+        std::fs::write(themes.join("default.toml"), "ok = 35").unwrap();
+        std::fs::write(themes.join("wrong.toml"), "\ngod = 1").unwrap();
+        let environment = Environment::new(home.path(), [("TERM", "xterm-256color")]);
+        let options = |theme: &str| {
+            let cli = Cli::parse_from(["dropscale", "--theme", theme]);
+            let console = Console::new(&cli.global, &environment);
+            options(&cli.global, None, &environment, console).map(|options| options.theme)
+        };
+        let ok = |theme: &str| options(theme).unwrap().ok.fg;
+        assert_eq!(ok("own"), Some(ratatui::style::Color::Indexed(34)));
+        assert_eq!(ok("default"), Some(ratatui::style::Color::Indexed(35)), "the user's own themes take precedence");
+        assert_eq!(ok("colour-blind"), Theme::named("colour-blind").unwrap().ok.fg);
+        assert_eq!(ok("~/.config/dropscale/themes/own.toml"), Some(ratatui::style::Color::Indexed(34)));
+        let wrong = options("wrong").unwrap_err();
+        assert_eq!(wrong.exit, Exit::Usage);
+        let text = wrong.message.unwrap();
+        assert!(text.contains("wrong.toml") && text.contains("line 2"), "{text}");
+        let file = home.path().join("config.toml");
+        let cluster = "[clusters.web]\ntag = \"web\"\nbase_droplet = \"web-base\"\nsnapshot = \"web\"\n\
+                       clone_prefix = \"web\"\nload_balancer = \"lb\"\n";
+        std::fs::write(&file, format!("mouse = true\n\ntheme = \"colour-blnd\"\n{cluster}")).unwrap();
+        let cli = Cli::parse_from(["dropscale", "--config", file.to_str().unwrap()]);
+        let config = crate::config::load(&cli.global.flags.clone(), &environment).unwrap();
+        let console = Console::new(&cli.global, &environment);
+        let with_default = super::options(&cli.global, Some(&config), &environment, console).unwrap();
+        assert_eq!(with_default.theme, Theme::default(), "a mistake in the configuration does not prevent the start");
+        let error = theme(&config.theme, &cli.global, Some(&config), &environment).unwrap_err();
+        let text = describe_theme_error(&error, Some(&config));
+        assert!(text.contains("config.toml:3:") && text.contains("did you mean \"colour-blind\"?"), "{text}");
+        assert!(config.mouse, "and the mouse is asked for");
+        assert!(options("colour-blnd").unwrap_err().message.unwrap().contains("did you mean \"colour-blind\"?"));
+    }
+}

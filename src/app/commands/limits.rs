@@ -1,0 +1,91 @@
+//! `limits`: shows the limits that apply, or changes them on every machine for a while.
+
+use std::fmt::Write;
+
+use clap::Args;
+use serde_json::json;
+
+use super::find::note_meaning;
+use super::operator::Operator;
+use super::pause::report;
+use super::scale::{CONFIRMED, Preview, exit_code, result};
+use super::text::next_limits;
+use crate::app::program::console::Console;
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::session::Session;
+use crate::app::program::{Stream, json};
+use crate::config::{Moment, When};
+use crate::control::scaling::{Change, Order};
+use crate::io::cloud::DynCloud;
+use crate::model::cluster::{Observation, TemporaryLimits};
+use crate::model::policy::Limits;
+
+#[derive(Debug, Clone, Default, Args)]
+pub struct LimitsArgs {
+    /// The minimum number of healthy droplets [default: as before]
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1000), requires = "until")]
+    pub min: Option<u16>,
+    /// The maximum number of droplets [default: as before]
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1000), requires = "until")]
+    pub max: Option<u16>,
+    /// When they end: a time such as "tomorrow 6am", or a duration such as 12h
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
+    pub until: Option<Moment>,
+    /// End them now
+    #[arg(long, conflicts_with_all = ["min", "max", "until"])]
+    pub end: bool,
+}
+
+pub async fn run(args: &LimitsArgs, until: Option<When>, session: &Session, console: Console) -> Result<Exit, Failure> {
+    let observation = session.observer().read().await?;
+    let limits = match until {
+        _ if args.end && observation.limits.is_empty() && observation.lost.limits.is_empty() => {
+            return report("There are no temporary limits", console);
+        }
+        _ if args.end => None,
+        Some(until) => {
+            note_meaning(&until, console);
+            let policy = session.policy().in_force(&observation);
+            let at = session.client.clock().now();
+            let until =
+                until.resolve(at, &policy.schedule.time_zone).filter(|until| TemporaryLimits::allows(at, *until));
+            let until = until.ok_or_else(|| Failure::new(Exit::Usage, TemporaryLimits::PERIOD))?;
+            let (min, max) = match observation.temporary_limits() {
+                Some(earlier) => (earlier.min, earlier.max),
+                // Older versions can read limits that leave nothing open.
+                None if session.policy().schedule.entries.is_empty() => (policy.min, policy.max),
+                None => (TemporaryLimits::OPEN, TemporaryLimits::OPEN),
+            };
+            let (min, max) = (args.min.map_or(min, usize::from), args.max.map_or(max, usize::from));
+            Some(TemporaryLimits { at, until, min, max })
+        }
+        None => return show(&observation, session, console),
+    };
+    let change = Change::Limit(limits);
+    let policy = session.policy().in_force(&observation);
+    let plan = change.plan(&observation, session.spec(), &policy, CONFIRMED)?;
+    // Like `pause`, it asks nothing: the options say everything.
+    if !Preview::new(&plan, console.style).confirm(true, "", Stream::Err, session, console)? {
+        return Ok(Exit::Done);
+    }
+    let mut operator = Operator::new(session.scaling_controller(), session, console)?;
+    let state = operator.run(Order::requested(change), &observation.into()).await?;
+    console.show(|| json::operation(&state), || session.command_flags.complete(&result(&state, console.style)))?;
+    Ok(exit_code(&state))
+}
+
+fn show(observation: &Observation, session: &Session, console: Console) -> Result<Exit, Failure> {
+    let (configured, policy) = (session.policy(), session.policy().in_force(observation));
+    let limits = Limits { min: policy.min, max: policy.max };
+    let until = observation.temporary_limits().map(|limits| limits.until);
+    let text = || {
+        let mut text = format!("{limits}\n");
+        if let Some(next) = next_limits(configured, observation) {
+            let _ = writeln!(text, "Next: {next}");
+        }
+        text
+    };
+    let next = json::next_limits(configured, observation);
+    console.show(|| json!({ "min": limits.min, "max": limits.max, "until": until, "nextLimits": next }), text)?;
+    Ok(Exit::Done)
+}

@@ -1,0 +1,169 @@
+//! `logs`: prints the logs of all droplets as one.
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::sync::Arc;
+
+use clap::Args;
+use futures::stream::{self, StreamExt};
+use jiff::Timestamp;
+use serde_json::json;
+
+use super::find::{DropletChoice, find_start, refreshes};
+use crate::app::program::console::{Console, Ink};
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::options::OutputFormat;
+use crate::app::program::subject::Subject;
+use crate::config::{Moment, When};
+use crate::io::logs::{Collector, LogBatch, LogEnd, LogLine, LogNotice, LogQuery, MAX_DROPLETS, Severity};
+use crate::model::cluster::{Droplet, DropletId, LogSource, Outliers};
+use crate::model::policy::Refusal;
+
+#[derive(Debug, Clone, Args)]
+pub struct LogsArgs {
+    /// Continue with new lines and new droplets
+    #[arg(short, long)]
+    pub follow: bool,
+    /// How far to go back, such as 2h, 18:00 or "yesterday 6pm"
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = Moment::parse_past)]
+    pub since: Moment,
+    /// Only show lines with this text, in upper or lower case
+    #[arg(long, value_name = "TEXT")]
+    pub grep: Option<String>,
+    /// Names or IDs of droplets, or "unhealthy", separated by commas [default: all]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub on: Vec<String>,
+    /// Read this unit of the journal. Can be repeated [default: the setting logs]
+    #[arg(short, long, group = "source", value_delimiter = ',')]
+    pub unit: Vec<String>,
+    /// Read this file. Can be repeated, and contain *
+    #[arg(long, group = "source")]
+    pub file: Vec<String>,
+    /// Read the output of this command, such as "docker logs -f -t app"
+    #[arg(long, group = "source")]
+    pub command: Option<String>,
+}
+
+/// The most lines from the past, of all droplets together.
+const MAX_PAST_LINES: usize = 100_000;
+const MAX_PAST_LINES_WHEN_FOLLOWING: usize = 10_000;
+
+const REMOVED: &str = "The logs of removed droplets are gone";
+
+pub async fn run(
+    args: &LogsArgs,
+    since: &When,
+    subject: Subject<'_>,
+    is_dry_run: bool,
+    console: Console,
+) -> Result<Exit, Failure> {
+    // `--command` can change a droplet, so it is restricted like `run`.
+    if let Some(refusal) = args.command.as_ref().and(Refusal::from_flags(subject.config().read_only, is_dry_run)) {
+        return Err(refusal.into());
+    }
+    let mut observation = DropletChoice::read_cluster(&args.on, subject).await?;
+    if observation.count() > MAX_DROPLETS && args.on.is_empty() {
+        observation = subject.observe_symptoms().await?;
+    }
+    let mut choice = DropletChoice::new(&args.on, &observation, subject).inspect_err(|_| console.note(REMOVED))?;
+    let is_one_droplet = matches!(subject, Subject::Group(watched) if watched.group.id.droplet().is_some());
+    if args.command.is_some() && !is_one_droplet {
+        choice = choice.without_guests(&observation, console);
+    }
+    let query = query(args, subject, find_start(since, observation.at, &subject.policy().schedule, console)?);
+    if args.on.is_empty() && observation.last_scaled_at().is_some_and(|at| at > query.since) {
+        console.note(&format!("The cluster was scaled in this period. {REMOVED}"));
+    }
+    let outliers = Outliers::of(&observation, subject.policy().stale_after);
+    let mut collector = Collector::new(Arc::new(subject.config().ssh.clone()), query);
+    let mut printer = LogPrinter { console, name_width: 0, failing: BTreeSet::new(), left_out: 0, is_empty: true };
+    let later = refreshes(subject, &observation, console).take(if args.follow { usize::MAX } else { 0 });
+    let mut observations = pin!(stream::iter([observation]).chain(later).fuse());
+    loop {
+        tokio::select! {
+            biased;
+            Some(observation) = observations.next() => {
+                choice.add_unhealthy(&observation);
+                let members = outliers.sickest_first(&observation.members).into_iter();
+                let droplets: Vec<&Droplet> = members.filter(|m| choice.contains(m)).map(|m| &m.droplet).collect();
+                printer.name_width = droplets.iter().map(|droplet| droplet.name.len()).fold(printer.name_width, usize::max);
+                collector.set_droplets(&droplets);
+            }
+            batch = collector.next() => match batch {
+                Some(batch) => printer.print(&batch)?,
+                None => return Ok(printer.finish()),
+            },
+        }
+    }
+}
+
+fn query(args: &LogsArgs, subject: Subject<'_>, since: Timestamp) -> LogQuery {
+    let source = match &args.command {
+        Some(command) => LogSource::Command(command.clone()),
+        None if !args.file.is_empty() => LogSource::Files(args.file.clone()),
+        None if !args.unit.is_empty() => LogSource::Journal(args.unit.clone()),
+        None => subject.spec().logs.clone(),
+    };
+    let (end, max_past_lines) =
+        if args.follow { (LogEnd::Never, MAX_PAST_LINES_WHEN_FOLLOWING) } else { (LogEnd::Now, MAX_PAST_LINES) };
+    LogQuery { source, since, end, grep: args.grep.as_deref().unwrap_or_default().to_lowercase(), max_past_lines }
+}
+
+/// Prints lines to standard output, and notices to standard error.
+struct LogPrinter {
+    console: Console,
+    name_width: usize,
+    failing: BTreeSet<DropletId>,
+    left_out: usize,
+    is_empty: bool,
+}
+
+impl LogPrinter {
+    fn print(&mut self, batch: &LogBatch) -> Result<(), Failure> {
+        if std::mem::replace(&mut self.left_out, batch.left_out) == 0 && batch.left_out > 0 {
+            let all = MAX_DROPLETS + batch.left_out;
+            self.console
+                .warn(&format!("reading {MAX_DROPLETS} of {all} droplets, the sickest first. Choose others with --on"));
+        }
+        self.is_empty &= batch.lines.is_empty();
+        batch.lines.iter().try_for_each(|line| self.print_line(line))?;
+        for (origin, notice) in &batch.notices {
+            let text = format!("{}: {notice}", origin.name);
+            if notice.is_failure() {
+                self.failing.insert(origin.id);
+                self.console.error(&text);
+            } else if *notice != LogNotice::Connected || self.failing.remove(&origin.id) {
+                self.console.note(&text);
+            }
+        }
+        Ok(())
+    }
+
+    fn print_line(&self, line: &LogLine) -> Result<(), Failure> {
+        let (LogLine { at, origin, source, severity, text }, style) = (line, self.console.style);
+        if self.console.format == OutputFormat::Json {
+            return self.console.document_line(
+                &json!({ "at": at, "droplet": origin.name, "id": origin.id, "source": source, "level": severity, "text": text }),
+            );
+        }
+        let time = style.paint(Ink::Faint, &format!("{at:.*}", if style.wide { 6 } else { 0 }));
+        let name = style.paint(Ink::Strong, &format!("{:1$}", origin.name, self.name_width));
+        let source = if source.is_empty() { String::new() } else { style.paint(Ink::Faint, &format!("{source}: ")) };
+        let text = match severity {
+            Severity::Info => text.clone(),
+            Severity::Warning => style.paint(Ink::Warning, text),
+            Severity::Error => style.paint(Ink::Bad, text),
+        };
+        self.console.print_next(&format!("{time} {name} {source}{text}\n"))
+    }
+
+    fn finish(&self) -> Exit {
+        if !self.failing.is_empty() {
+            return Exit::Failed;
+        }
+        if self.is_empty {
+            self.console.note("No lines found. Choose a longer period with --since");
+        }
+        Exit::Done
+    }
+}

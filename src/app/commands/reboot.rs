@@ -1,0 +1,53 @@
+//! `reboot`: reboots a droplet while it is out of service.
+
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+
+use super::find::find_member;
+use super::scale::{self, DropletArgs};
+use crate::app::program::console::Console;
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::session::Session;
+use crate::control::scaling::Intent;
+use crate::io::cloud::RebootMethod;
+use crate::model::cluster::Role;
+
+const NAME: &str = "reboot";
+
+#[derive(Debug, Clone, Args)]
+pub struct RebootArgs {
+    #[command(flatten)]
+    droplet: DropletArgs,
+    /// Cut the power, for a droplet that ignores a reboot. Data that is not on disk yet is lost
+    #[arg(long)]
+    power_cycle: bool,
+    /// Reboot a worker although it may have jobs. --yes does not confirm that
+    #[arg(long)]
+    interrupt_jobs: bool,
+}
+
+pub fn command() -> Command {
+    RebootArgs::augment_args(Command::new(NAME)).about("Reboot a droplet outside the load balancer, and put it back")
+}
+
+/// Returns the arguments if this is the command of a command line.
+pub fn args(matches: &ArgMatches) -> Option<Result<RebootArgs, clap::Error>> {
+    matches.subcommand_matches(NAME).map(RebootArgs::from_arg_matches)
+}
+
+pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+    let mut controller = session.scaling_controller();
+    let evaluation = controller.evaluate().await?;
+    let id = find_member(&evaluation.observation, &args.droplet.name, Role::Clone)?.droplet.id;
+    let intent = Intent::Reboot(id, if args.power_cycle { RebootMethod::PowerCycle } else { RebootMethod::Graceful });
+    let Some(plan) = scale::ask(&intent, args.droplet.yes, &evaluation, session, console)? else {
+        return Ok(Exit::Done);
+    };
+    if let Some(question) = intent.question_about_jobs(session.spec()).filter(|_| !args.interrupt_jobs) {
+        if args.droplet.yes {
+            let text = "the worker may have jobs. Pass --interrupt-jobs to reboot it all the same";
+            return Err(Failure::new(Exit::Refused, text));
+        }
+        console.confirm(question)?;
+    }
+    scale::execute(&intent, &plan, &evaluation, controller, session, console).await
+}

@@ -1,0 +1,50 @@
+//! `ssh`: opens a shell on a droplet.
+
+use std::os::unix::process::CommandExt;
+
+use clap::Args;
+
+use crate::app::program::console::Console;
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::subject::Subject;
+use crate::io::ssh::{SshError, check_running};
+use crate::model::cluster::{Droplet, Outliers};
+use crate::util::text::escape;
+
+#[derive(Debug, Clone, Args)]
+pub struct SshArgs {
+    /// Name or ID of any droplet of the account [default: the sickest of the cluster]
+    #[arg(value_name = "NAME|ID")]
+    pub name: Option<String>,
+}
+
+/// Replaces this process with `ssh`. If the arguments name a droplet, the subject is that droplet.
+pub async fn run(args: &SshArgs, subject: Subject<'_>, is_dry_run: bool, console: Console) -> Result<Exit, Failure> {
+    let named = if args.name.is_some() { subject.read(false).await?.members.pop() } else { None };
+    let droplet = match named {
+        Some(member) => member.droplet,
+        None => choose_sickest(subject, console).await?,
+    };
+    let failure = |error: SshError| Failure::new(Exit::Failed, format!("{}: {error}", escape(&droplet.name)));
+    let mut command = subject.config().ssh.shell(&droplet).map_err(failure)?;
+    if is_dry_run {
+        let line = format!("ssh {}", shell_words::join(command.get_args().map(|word| word.to_string_lossy())));
+        console.show(|| serde_json::json!({ "dryRun": true, "command": line }), || format!("{line}\n"))?;
+        return Ok(Exit::Done);
+    }
+    Err(failure(SshError::Start(command.exec().to_string())))
+}
+
+async fn choose_sickest(subject: Subject<'_>, console: Console) -> Result<Droplet, Failure> {
+    let observation = subject.observe_symptoms().await?;
+    let outliers = Outliers::of(&observation, subject.policy().stale_after);
+    let mut members = outliers.sickest_first(&observation.members).into_iter();
+    let member = members.find(|member| check_running(&member.droplet).is_ok());
+    let member = member.ok_or_else(|| Failure::new(Exit::Failed, "no droplet is running. See `dropscale status`"))?;
+    let name = escape(&member.droplet.name);
+    console.note(&match outliers.symptom(member) {
+        Some(symptom) => format!("Connecting to {name}, the sickest droplet: {symptom}"),
+        None => format!("Connecting to {name}, since no running droplet stands out"),
+    });
+    Ok(member.droplet.clone())
+}

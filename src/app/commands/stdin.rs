@@ -1,0 +1,38 @@
+//! The input of `run`. A command that misses its input can empty a file on every droplet.
+
+use std::io::{Read, stdin};
+
+use rustix::fs::{FileType, fstat, tell};
+use rustix::io::ioctl_fionread;
+
+use crate::app::program::console::Console;
+use crate::app::program::exit::{Exit, Failure};
+use crate::util::input::LimitedReader;
+
+const MAX_INPUT_MIB: usize = 16;
+
+/// Reads all of it before any command starts.
+pub fn read_input() -> Result<Vec<u8>, Failure> {
+    let mut input = Vec::new();
+    if rustix::termios::isatty(stdin()) {
+        return Err(Failure::new(Exit::Usage, "--stdin needs a file or a pipe"));
+    }
+    let read = LimitedReader::new(stdin(), MAX_INPUT_MIB, MAX_INPUT_MIB).read_to_end(&mut input);
+    read.map(|_| input).map_err(|error| Failure::new(Exit::Usage, format!("cannot read the input: {error}")))
+}
+
+/// Refuses a file that nothing has read from. Other input may be meant for a script around the command.
+pub fn check_unused_input(console: Console) -> Result<(), Failure> {
+    const ADVICE: &str = "the command gets no input. Pass it with --stdin, or add </dev/null";
+    let Ok(status) = fstat(stdin()) else { return Ok(()) };
+    match FileType::from_raw_mode(status.st_mode) {
+        FileType::RegularFile if status.st_size > 0 && tell(stdin()) == Ok(0) => {
+            return Err(Failure::new(Exit::Usage, format!("nothing was run, because {ADVICE}")));
+        }
+        FileType::Fifo | FileType::Socket if ioctl_fionread(stdin()).is_ok_and(|bytes| bytes > 0) => {
+            console.warn(ADVICE);
+        }
+        _ => {}
+    }
+    Ok(())
+}

@@ -1,0 +1,56 @@
+//! What autoscaling did after an evaluation, for `auto` and the service.
+
+use serde_json::Value;
+
+use super::json;
+use crate::control::next::plan_dry_run;
+use crate::control::scaling::{OperationState, Plan};
+use crate::control::worker::Evaluation;
+use crate::model::cluster::ClusterSpec;
+use crate::model::policy::{Refusal, ScalingAction};
+
+/// What autoscaling did after an evaluation.
+pub enum AutoResult {
+    /// There was nothing to do.
+    NoChange,
+    /// An operation ran, whether it succeeded or not.
+    Operation(Box<OperationState>),
+    /// With `--dry-run`: the operation that would run.
+    Planned(Box<Plan>),
+    /// The recommended operation was not started.
+    Refused(Refusal),
+}
+
+impl AutoResult {
+    /// Plans the change that autoscaling recommends but may not make. Only a dry run shows the plan.
+    pub fn plan(evaluation: &Evaluation, spec: &ClusterSpec, refusal: Refusal) -> Self {
+        if refusal == Refusal::ReadOnly {
+            return evaluation.change().map_or(Self::NoChange, |_| Self::Refused(refusal));
+        }
+        match plan_dry_run(&evaluation.decision, evaluation.situation(spec)) {
+            None => Self::NoChange,
+            Some(Ok(plan)) => Self::Planned(Box::new(plan)),
+            Some(Err(refusal)) => Self::Refused(refusal),
+        }
+    }
+
+    /// Returns the document of `auto`. It starts with that of `status`, which recommended `action`.
+    pub fn document(&self, status: &Value, action: ScalingAction) -> Value {
+        let (direction, result) = match self {
+            Self::NoChange => return json::auto(status, ScalingAction::NoChange, Value::Null),
+            Self::Planned(plan) => {
+                let mut planned = json::planned(plan);
+                planned["plan"]["text"] = plan.text.as_str().into();
+                (plan.change.kind().direction, planned)
+            }
+            Self::Refused(refusal) => (action, json::refused(&refusal.to_string())),
+            Self::Operation(operation) => (operation.kind.direction, json::operation(operation)),
+        };
+        if direction != ScalingAction::NoChange {
+            return json::auto(status, direction, result);
+        }
+        let mut document = json::auto(status, direction, Value::Null);
+        document["recovery"] = result;
+        document
+    }
+}

@@ -1,0 +1,89 @@
+//! The flags that a suggested command needs to reach the same cluster.
+
+use std::fmt;
+use std::path::Path;
+
+use shell_words::quote;
+
+use crate::app::program::options::Global;
+use crate::config::Config;
+use crate::util::text::add_flags;
+
+/// Command-line flags that select a cluster and its account, quoted for a shell.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ClusterFlags(Vec<String>);
+
+impl ClusterFlags {
+    /// The flags that this command was called with, and the name of the cluster if there are several.
+    pub fn new(global: &Global, config: &Config) -> Self {
+        Self::with_cluster(global, (config.clusters.len() > 1).then(|| config.cluster().spec.name.clone()))
+    }
+
+    /// The flags that this command was called with, but for this cluster.
+    pub fn with_cluster(global: &Global, cluster: Option<String>) -> Self {
+        let path = |path: &Path| path.display().to_string();
+        let flags = [
+            ("config", global.flags.config.as_deref().map(path)),
+            ("cluster", cluster),
+            ("token-file", global.flags.token_file.as_deref().map(path)),
+            ("context", global.flags.context.clone()),
+            ("api-url", global.flags.api_url.clone()),
+        ];
+        let given = flags.into_iter().filter_map(|(flag, value)| Some((flag, value?)));
+        Self(given.flat_map(|(flag, value)| [format!("--{flag}"), quote(&value).into_owned()]).collect())
+    }
+
+    /// Returns the command for the same cluster.
+    pub fn command(&self, command: &str) -> String {
+        format!("dropscale {command}{self}")
+    }
+
+    /// Adds the flags to the commands in a message.
+    pub fn complete(&self, message: &str) -> String {
+        add_flags(message, &self.to_string())
+    }
+}
+
+impl fmt::Display for ClusterFlags {
+    /// Writes each word after a space.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|word| write!(f, " {word}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::{Environment, Flags, load, parse_str};
+
+    const ONE: &str = "[clusters.web]\ntag = 'web'\nbase_droplet = 'base'\nsnapshot = 'snap'\nclone_prefix = 'web'\n\
+                       load_balancer = 'lb'\n";
+
+    #[test]
+    fn a_suggested_command_selects_the_same_cluster() {
+        let one = parse_str(ONE, "config.toml").unwrap();
+        assert_eq!(ClusterFlags::new(&Global::default(), &one).command("down web001"), "dropscale down web001");
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("it's mine.toml");
+        let other = ONE.replace("web'", "www'").replace("clusters.web", "clusters.staging");
+        std::fs::write(&file, format!("{ONE}{other}")).unwrap();
+        let cluster = Some("staging".to_owned());
+        let global =
+            Global { flags: Flags { config: Some(file.clone()), cluster, ..Flags::default() }, ..Global::default() };
+        let two = load(&global.flags, &Environment::default()).unwrap();
+        let file = file.display().to_string().replace('\'', r"'\''");
+        assert_eq!(
+            ClusterFlags::new(&global, &two).command("down web001"),
+            format!("dropscale down web001 --config '{file}' --cluster staging")
+        );
+    }
+
+    #[test]
+    fn a_suggested_command_selects_the_same_account() {
+        let config = parse_str(ONE, "config.toml").unwrap();
+        let global =
+            Global { flags: Flags { context: Some("staging".to_owned()), ..Flags::default() }, ..Global::default() };
+        let command = ClusterFlags::new(&global, &config).command("down web001");
+        assert_eq!(command, "dropscale down web001 --context staging");
+    }
+}

@@ -1,0 +1,321 @@
+//! Prints results to standard output, and everything else to standard error, so that scripts get only the result.
+
+use std::future::pending;
+use std::io::{self, BufRead, IsTerminal};
+
+use serde::Serialize;
+use serde_json::ser::{PrettyFormatter, Serializer};
+use serde_json::{Value, json};
+use tracing::Level;
+
+use super::exit::{Exit, Failure};
+use super::printer::{Printer, Stream};
+use super::yaml::to_yaml;
+use crate::app::program::options::{ColorChoice, Global, Output, OutputFormat};
+use crate::config::Environment;
+use crate::util::text::{clean, is_utf8, to_ascii};
+
+/// The standard streams and their settings.
+#[derive(Debug, Clone, Copy)]
+pub struct Console {
+    /// Text or documents.
+    pub format: OutputFormat,
+    /// Writes documents as YAML instead of JSON.
+    is_yaml: bool,
+    pub style: Style,
+    /// Whether there is a terminal to ask for confirmation on.
+    pub can_ask: bool,
+    messages: Messages,
+    out_is_terminal: bool,
+    /// Writes on another thread, so that a blocked output does not stop scaling.
+    printer: Option<&'static Printer>,
+}
+
+/// The messages that are printed to standard error.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd)]
+enum Messages {
+    Errors,
+    /// Also notes and warnings.
+    Notes,
+    /// Also the progress of operations.
+    Progress,
+}
+
+/// The colours and characters of text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Style {
+    /// Whether colours are used.
+    pub color: bool,
+    /// Whether only ASCII characters are used.
+    pub ascii: bool,
+    /// Whether tables have more columns.
+    pub wide: bool,
+    /// The width of the terminal, if tables have to fit into it.
+    pub width: Option<usize>,
+}
+
+/// A colour by its meaning. The text must say the same without it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ink {
+    /// A heading.
+    Strong,
+    /// Less important.
+    Faint,
+    /// A success.
+    Good,
+    /// Something that needs attention.
+    Warning,
+    /// An error.
+    Bad,
+}
+
+impl Style {
+    pub fn paint(self, ink: Ink, text: &str) -> String {
+        let code = match ink {
+            _ if !self.color => return text.to_owned(),
+            Ink::Strong => "1",
+            Ink::Faint => "2",
+            Ink::Good => "32",
+            Ink::Warning => "33",
+            Ink::Bad => "31",
+        };
+        format!("\x1b[{code}m{text}\x1b[0m")
+    }
+}
+
+/// Makes text from elsewhere safe to print; with `--ascii`, other characters become `?`.
+pub fn safe(text: &str, style: Style) -> String {
+    let text = clean(text);
+    if style.ascii { text_to_ascii(&text) } else { text.into_owned() }
+}
+
+fn text_to_ascii(text: &str) -> String {
+    let text = text.replace('→', "->").replace('±', "+-").replace('…', "...");
+    text.chars().map(|c| if c.is_ascii() { c } else { to_ascii(c) }).collect()
+}
+
+/// Escapes the characters of a document that are not ASCII. They can only be in quoted strings.
+fn document_to_ascii(document: &str) -> String {
+    let escape = |unit: u16| match u8::try_from(unit) {
+        Ok(byte) if byte.is_ascii() => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    document.encode_utf16().map(escape).collect()
+}
+
+impl Console {
+    /// The console of this process, set up by flags and environment.
+    pub fn new(global: &Global, environment: &Environment) -> Self {
+        let out_is_terminal = io::stdout().is_terminal();
+        let output = global.output.unwrap_or(if out_is_terminal { Output::Text } else { Output::Json });
+        let format = match output {
+            Output::Text | Output::Wide => OutputFormat::Text,
+            Output::Json | Output::Yaml => OutputFormat::Json,
+        };
+        let color = match global.color {
+            ColorChoice::Always => true,
+            ColorChoice::Never => false,
+            ColorChoice::Auto => out_is_terminal && environment.variable("NO_COLOR").is_none(),
+        };
+        // Wide tables are always complete.
+        let size = (out_is_terminal && output != Output::Wide).then(crossterm::terminal::size);
+        let width = size.and_then(Result::ok).map(|(columns, _)| columns.into()).filter(|width| *width > 0);
+        let ascii = global.ascii || !is_utf8(|name| environment.variable(name).map(str::to_owned));
+        let err_is_terminal = io::stderr().is_terminal();
+        Self {
+            format,
+            is_yaml: output == Output::Yaml,
+            style: Style { color, ascii, wide: output == Output::Wide, width },
+            can_ask: format == OutputFormat::Text && io::stdin().is_terminal() && err_is_terminal,
+            messages: match (global.quiet, err_is_terminal) {
+                (true, _) => Messages::Errors,
+                (false, false) => Messages::Notes,
+                (false, true) => Messages::Progress,
+            },
+            out_is_terminal,
+            printer: None,
+        }
+    }
+
+    /// Returns true if the terminal interface can take the place of the output.
+    pub(crate) fn is_interactive(self) -> bool {
+        self.out_is_terminal && self.format == OutputFormat::Text
+    }
+
+    /// Prints on another thread, which may block.
+    #[must_use]
+    pub fn non_blocking(self) -> Self {
+        Self { printer: Printer::start(Stream::write).ok(), ..self }
+    }
+
+    #[must_use]
+    pub fn with_printer(self, printer: &'static Printer) -> Self {
+        Self { printer: Some(printer), ..self }
+    }
+
+    /// Resolves when the reader of non-blocking output has closed it.
+    pub async fn closed(self) {
+        match self.printer {
+            Some(printer) => printer.closed.notified().await,
+            None => pending().await,
+        }
+    }
+
+    /// Waits until everything is written, but only briefly.
+    pub fn drain(self) {
+        if let Some(printer) = self.printer {
+            printer.drain();
+        }
+    }
+
+    pub fn output(self, stream: Stream, text: &str) -> io::Result<()> {
+        let text = if self.style.ascii { text_to_ascii(text) } else { text.to_owned() };
+        match self.printer {
+            Some(printer) => printer.print(stream, text),
+            None => stream.write(&text)?,
+        }
+        Ok(())
+    }
+
+    /// Prints text. A closed output (`| head`) is no error, since it must neither prevent a change nor hide that it failed.
+    pub fn print(self, text: &str) -> Result<(), Failure> {
+        self.print_to(Stream::Out, text)
+    }
+
+    pub fn print_to(self, stream: Stream, text: &str) -> Result<(), Failure> {
+        match self.output(stream, text) {
+            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Prints a part of a longer output. A closed output is an error, which ends the command.
+    pub fn print_next(self, text: &str) -> Result<(), Failure> {
+        Ok(self.output(Stream::Out, text)?)
+    }
+
+    pub fn document(self, document: &Value) -> Result<(), Failure> {
+        self.print(&self.encode(if self.is_yaml { to_yaml(document) } else { pretty(document) }))
+    }
+
+    /// Prints one of several documents: JSON on one line, YAML after a line that separates them.
+    pub fn document_line(self, document: &Value) -> Result<(), Failure> {
+        let text = if self.is_yaml { format!("---\n{}", to_yaml(document)) } else { format!("{document}\n") };
+        self.print_next(&self.encode(text))
+    }
+
+    fn encode(self, document: String) -> String {
+        if self.style.ascii { document_to_ascii(&document) } else { document }
+    }
+
+    /// Prints a document or its text, depending on the format.
+    pub fn show(self, document: impl FnOnce() -> Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
+        match self.format {
+            OutputFormat::Json => self.document(&document()),
+            OutputFormat::Text => self.print(&text()),
+        }
+    }
+
+    /// Replaces the contents of the terminal. Without a terminal, prints the text below the last one.
+    pub fn redraw(self, text: &str) -> Result<(), Failure> {
+        let clear = if self.out_is_terminal { "\x1b[H\x1b[2J" } else { "" };
+        self.print_next(&format!("{clear}{text}\n"))
+    }
+
+    /// Prints a message to standard error, also if the program should be quiet.
+    pub fn error(self, text: &str) {
+        // A closed standard error must not end the command.
+        let _ = self.output(Stream::Err, &format!("{text}\n"));
+    }
+
+    /// Prints a message to standard error, unless the program should be quiet.
+    pub fn note(self, text: &str) {
+        if self.messages >= Messages::Notes {
+            self.error(text);
+        }
+    }
+
+    /// Prints progress, if standard error is a terminal.
+    pub fn progress(self, text: &str) {
+        if self.messages == Messages::Progress {
+            self.note(text);
+        }
+    }
+
+    pub fn warn(self, text: &str) {
+        self.note(&format!("{}warning: {text}", Stream::Err.priority(Level::WARN)));
+    }
+
+    /// Prints a failure, in JSON also to standard output. Returns its exit code.
+    pub fn fail(self, failure: &Failure) -> Exit {
+        let Some(message) = &failure.message else { return failure.exit };
+        if self.format == OutputFormat::Json {
+            let printed = self.document_line(&json!({ "error": message }));
+            if self.out_is_terminal && printed.is_ok() {
+                return failure.exit;
+            }
+        }
+        let priority = Stream::Err.priority(Level::ERROR);
+        self.error(&format!("{priority}error: {}", message.replace('\n', &format!("\n{priority}"))));
+        failure.exit
+    }
+
+    /// Asks a question. Anything but yes is a no.
+    pub fn confirm(self, question: &str) -> Result<(), Failure> {
+        let mut answer = String::new();
+        let asked = self.output(Stream::Err, &format!("{question} [y/N] "));
+        let read = asked.and_then(|()| io::stdin().lock().read_line(&mut answer));
+        match (read, answer.trim().to_lowercase().as_str()) {
+            (Ok(_), "y" | "yes") => Ok(()),
+            _ => Err(Failure::new(Exit::Refused, "not confirmed, so nothing was changed")),
+        }
+    }
+
+    /// Asks for a value. An empty answer means the default.
+    pub fn ask(self, question: &str, default: &str) -> Result<String, Failure> {
+        self.output(Stream::Err, &format!("{question} [{default}]: "))?;
+        let mut answer = String::new();
+        if io::stdin().lock().read_line(&mut answer)? == 0 {
+            return Err(Failure::new(Exit::Refused, "not confirmed, so nothing was changed"));
+        }
+        let answer = answer.trim();
+        Ok(if answer.is_empty() { default } else { answer }.to_owned())
+    }
+}
+
+/// Formats a document with one space of indentation, like `scale.go`.
+pub fn pretty(document: &Value) -> String {
+    let mut bytes = Vec::new();
+    let mut serializer = Serializer::with_formatter(&mut bytes, PrettyFormatter::with_indent(b" "));
+    match document.serialize(&mut serializer) {
+        Ok(()) => format!("{}\n", String::from_utf8_lossy(&bytes)),
+        Err(_) => format!("{document}\n"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn documents_are_indented_by_one_space_and_keep_the_order_of_their_keys() {
+        let document = json!({ "b": { "a": [1] }, "a": true });
+        assert_eq!(pretty(&document), "{\n \"b\": {\n  \"a\": [\n   1\n  ]\n },\n \"a\": true\n}\n");
+    }
+
+    #[test]
+    fn names_cannot_control_the_terminal() {
+        let style = Style { color: true, ..Style::default() };
+        assert_eq!(safe("we\u{1b}[2Jb\n\u{202e}x\u{9b}", style), "we[2Jb x");
+        assert_eq!(safe("wäb · → x", Style { ascii: true, ..style }), "w?b - -> x");
+        assert_eq!(Style::default().paint(Ink::Bad, "x"), "x");
+    }
+
+    #[test]
+    fn a_document_in_ascii_has_the_same_content() {
+        let document = json!({ "name": "wäb 🦀", "n": 1 });
+        let text = document_to_ascii(&pretty(&document));
+        assert!(text.is_ascii(), "{text}");
+        assert_eq!(serde_json::from_str::<Value>(&text).unwrap(), document);
+    }
+}

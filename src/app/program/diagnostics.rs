@@ -1,0 +1,164 @@
+//! The log: one line per event, with time, level and cluster, as text or JSON. It goes to a file or to standard error. As text, the
+//! log of `auto --watch` goes to standard output.
+
+use std::fmt;
+use std::fs::OpenOptions;
+use std::io::{self, Write};
+use std::path::Path;
+
+use jiff::Timestamp;
+use serde_json::{Map, Value};
+use tracing::field::{Field, Visit};
+use tracing::{Event, Subscriber};
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::registry::LookupSpan;
+use tracing_subscriber::util::SubscriberInitExt;
+
+use super::console::Console;
+use super::exit::Failure;
+use super::printer::{Printer, Stream};
+use crate::app::program::options::{Global, OutputFormat};
+use crate::util::text::clean;
+
+/// Starts the log of a command to standard error, if `-v` asks for it.
+pub fn start(global: &Global, console: Console) {
+    if global.verbose > 0 {
+        start_to(LogWriter { console, stream: Stream::Err }, global.verbose, Lines::on(Stream::Err, console.format));
+    }
+}
+
+/// Starts the log of a service. It goes to standard output, unless documents are printed there.
+pub fn start_service(global: &Global, console: Console) {
+    let stream = if console.format == OutputFormat::Json { Stream::Err } else { Stream::Out };
+    start_to(LogWriter { console, stream }, global.verbose, Lines::on(stream, console.format));
+}
+
+/// Starts a log that is appended to a file. The file is opened for each line, so that it can be renamed at any time.
+pub fn start_file(path: &Path, global: &Global, console: Console) -> Result<Console, Failure> {
+    let path = path.to_owned();
+    let open = move || OpenOptions::new().create(true).append(true).open(&path);
+    // A full or read-only disk must not stop a service.
+    if let Err(error) = open() {
+        console.warn(&format!("cannot write the log file: {error}. Trying again for each line"));
+    }
+    let file = console.with_printer(Printer::start(move |_, text| open()?.write_all(text.as_bytes()))?);
+    let format = if global.output.is_some() { console.format } else { OutputFormat::Text };
+    start_to(LogWriter { console: file, stream: Stream::Out }, global.verbose, Lines { format, journal: None });
+    Ok(file)
+}
+
+/// The log excludes the HTTP libraries, which could log headers with the token.
+fn start_to(writer: LogWriter, verbose: u8, lines: Lines) {
+    let level = match verbose {
+        0 => LevelFilter::INFO,
+        1 => LevelFilter::DEBUG,
+        _ => LevelFilter::TRACE,
+    };
+    let lines = tracing_subscriber::fmt::layer().event_format(lines).with_writer(move || writer);
+    let subscriber = tracing_subscriber::registry().with(lines).with(Targets::new().with_target("dropscale", level));
+    // Fails if a log has already been started, such as the one to a file.
+    let _ = subscriber.try_init();
+}
+
+#[derive(Clone, Copy)]
+struct LogWriter {
+    console: Console,
+    stream: Stream,
+}
+
+impl Write for LogWriter {
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        self.console.output(self.stream, &String::from_utf8_lossy(line)).map(|()| line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Formats each event as one line.
+struct Lines {
+    format: OutputFormat,
+    /// The stream, if it leads to the journal of systemd.
+    journal: Option<Stream>,
+}
+
+impl Lines {
+    fn on(stream: Stream, format: OutputFormat) -> Self {
+        Self { format, journal: stream.is_journal().then_some(stream) }
+    }
+}
+
+impl<S, N> FormatEvent<S, N> for Lines
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+{
+    fn format_event(&self, _: &FmtContext<'_, S, N>, mut writer: Writer<'_>, event: &Event<'_>) -> fmt::Result {
+        let mut fields = Fields::default();
+        event.record(&mut fields);
+        let level = *event.metadata().level();
+        let priority = self.journal.map_or("", |stream| stream.priority(level));
+        // The journal shows its own time.
+        let now = Some(Timestamp::now()).filter(|_| self.journal.is_none() || self.format == OutputFormat::Json);
+        writeln!(writer, "{priority}{}", line(self.format, now, level.as_str(), fields.0))
+    }
+}
+
+fn line(format: OutputFormat, now: Option<Timestamp>, level: &str, mut fields: Map<String, Value>) -> String {
+    let (cluster, message) = (fields.shift_remove("cluster"), fields.shift_remove("message"));
+    if format == OutputFormat::Json {
+        let level = level.to_lowercase();
+        let start = [("time", now.map(|now| format!("{now:.3}").into())), ("level", Some(level.into()))];
+        let known = start.into_iter().chain([("cluster", cluster), ("message", message)]);
+        let known = known.filter_map(|(name, value)| Some((name.to_owned(), value?)));
+        return Value::Object(known.chain(fields).collect()).to_string();
+    }
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let cluster = cluster.map_or_else(String::new, |cluster| format!("{}: ", text(&cluster)));
+    let message = message.as_ref().map(text).unwrap_or_default();
+    let time = now.map_or_else(String::new, |now| format!("{now:.0} "));
+    let mut line = format!("{time}{level:<5} {cluster}{message}");
+    for (name, value) in &fields {
+        line = line + " " + name + "=" + &text(value);
+    }
+    clean(&line).into_owned()
+}
+
+/// Collects the fields of an event.
+#[derive(Default)]
+struct Fields(Map<String, Value>);
+
+impl Visit for Fields {
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        self.0.insert(field.name().to_owned(), format!("{value:?}").into());
+    }
+
+    fn record_str(&mut self, field: &Field, value: &str) {
+        self.0.insert(field.name().to_owned(), value.into());
+    }
+
+    fn record_u64(&mut self, field: &Field, value: u64) {
+        self.0.insert(field.name().to_owned(), value.into());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_line_has_time_level_and_cluster() {
+        let now = Timestamp::from_second(1_763_985_600).unwrap();
+        let fields = json!({ "message": "Cannot\nread it", "cluster": "web", "status": 503 });
+        let line = |format| line(format, Some(now), "WARN", fields.as_object().unwrap().clone());
+        assert_eq!(line(OutputFormat::Text), "2025-11-24T12:00:00Z WARN  web: Cannot read it status=503");
+        let json = r#"{"time":"2025-11-24T12:00:00.000Z","level":"warn","cluster":"web","message":"Cannot\nread it","status":503}"#;
+        assert_eq!(line(OutputFormat::Json), json);
+    }
+}

@@ -1,0 +1,220 @@
+//! The documents that commands print. They start with the keys of `scale.go`, the function that this program replaces, in its
+//! order. There, unknown numbers are 0, `valid` is false, and `unknown` names them.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Map, Number, Value, json};
+
+use super::cluster_flags::ClusterFlags;
+use crate::config::Config;
+use crate::control::next::outlook;
+use crate::control::scaling::{OperationState, Outcome};
+use crate::control::worker::Evaluation;
+use crate::io::cloud::Usage;
+use crate::model::cluster::{ClusterSpec, Member, Metric, Observation, Reading, seconds_left};
+use crate::model::findings::Finding;
+use crate::model::policy::{Policy, ScalingAction, Thresholds};
+use crate::model::release::ReleaseProgress;
+
+/// The metrics of `scale.go`, with its names.
+pub const SCALE_GO_METRICS: [(Metric, &str); 3] =
+    [(Metric::Load, "load"), (Metric::FreeMemory, "freeMemory"), (Metric::OutboundBandwidth, "outboundBandwidth")];
+
+/// Stands for a threshold that is off, as in `scale.go`.
+const OFF: f64 = -1.0;
+
+/// Converts a number, whole ones without a decimal point.
+#[expect(clippy::cast_possible_truncation, reason = "the value is an integer below 1e15")]
+fn number(value: f64) -> Value {
+    if value.fract() == 0.0 && value.abs() < 1e15 {
+        return Value::from(value as i64);
+    }
+    Number::from_f64(value).map_or(Value::Null, Value::Number)
+}
+
+/// The metrics object of `scale.go`. It is valid if `is_valid` is true and all metrics are known.
+fn metrics(id: &str, is_valid: bool, value: impl Fn(Metric) -> Option<f64>) -> Map<String, Value> {
+    let known = SCALE_GO_METRICS.map(|(metric, name)| (name, value(metric)));
+    let unknown: Vec<&str> = known.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| *name).collect();
+    let mut map = Map::new();
+    map.insert("ID".to_owned(), id.into());
+    map.insert("valid".to_owned(), (is_valid && unknown.is_empty()).into());
+    for (name, value) in known {
+        map.insert(name.to_owned(), number(value.unwrap_or(0.0)));
+    }
+    if !unknown.is_empty() {
+        map.insert("unknown".to_owned(), unknown.into());
+    }
+    map
+}
+
+fn thresholds(thresholds: &Thresholds) -> Map<String, Value> {
+    let mut map = metrics("", true, |metric| Some(thresholds.get(&metric).copied().unwrap_or(OFF)));
+    map.insert("thresholds".to_owned(), named(thresholds.iter().map(|(metric, value)| (*metric, number(*value)))));
+    map
+}
+
+fn named(values: impl Iterator<Item = (Metric, Value)>) -> Value {
+    Value::Object(values.map(|(metric, value)| (metric.key().to_owned(), value)).collect())
+}
+
+fn readings<'a>(readings: impl Iterator<Item = (Metric, &'a Reading)>) -> Value {
+    named(readings.map(|(metric, reading)| (metric, json!({ "value": number(reading.value), "at": reading.at }))))
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct StatusValues<'a> {
+    /// The cluster and the decision.
+    pub evaluation: &'a Evaluation,
+    pub spec: &'a ClusterSpec,
+    /// The configured scaling policy.
+    pub policy: &'a Policy,
+    /// The API requests of this process.
+    pub usage: Usage,
+    /// Flags to append to suggested commands, so that they reach the same cluster.
+    pub command_flags: &'a ClusterFlags,
+}
+
+pub fn status(StatusValues { evaluation, spec, policy, usage, command_flags }: StatusValues<'_>) -> Value {
+    let Evaluation { observation, decision, findings, .. } = evaluation;
+    let droplet = |member: &Member| {
+        let mut map = metrics(&member.droplet.name, true, |metric| member.readings.get(&metric).map(|r| r.value));
+        map.insert("dropletID".to_owned(), member.droplet.id.0.into());
+        map.insert("role".to_owned(), json!(member.role));
+        map.insert("serves".to_owned(), member.serves().into());
+        map.insert("health".to_owned(), json!(member.health));
+        map.insert("metrics".to_owned(), readings(member.readings.iter().map(|(metric, r)| (*metric, r))));
+        Value::from(map)
+    };
+    let finding = |finding: &Finding| {
+        let mut document = json!(finding);
+        document["text"] = command_flags.complete(&finding.text()).into();
+        document
+    };
+    let means: BTreeMap<Metric, (Reading, usize)> = Metric::ALL
+        .into_iter()
+        .chain(observation.cluster_readings.keys().copied().filter(|metric| metric.own_kind().is_some()))
+        .filter_map(|metric| Some((metric, observation.cluster_reading(metric)?)))
+        .collect();
+    // As in `scale.go`: valid if all droplets are, and the cluster is not cooling down.
+    let serving = observation.serving().count();
+    let is_complete = SCALE_GO_METRICS.iter().all(|(metric, _)| means.get(metric).is_none_or(|(_, n)| *n == serving));
+    let cooldown = observation.cooldown(policy.scaling_interval);
+    let is_valid = is_complete && serving > 0 && cooldown.is_none();
+    let mut cluster = metrics("", is_valid, |metric| means.get(&metric).map(|(reading, _)| reading.value));
+    cluster.insert("metrics".to_owned(), readings(means.iter().map(|(metric, (r, _))| (*metric, r))));
+    let situation = evaluation.situation(spec);
+    let next = outlook(decision, situation);
+    json!({
+        "dropletMetrics": observation.members.iter().map(droplet).collect::<Vec<_>>(),
+        "clusterMetrics": cluster,
+        "scaleUp": decision.action == ScalingAction::Up,
+        "scaleDown": decision.action == ScalingAction::Down,
+        "recommendation": decision.describe(observation),
+        "dropletCount": observation.count(),
+        "cooldownRemaining": cooldown.map_or(0, seconds_left),
+        "nextLimits": next_limits(policy, observation),
+        "pauseRemaining": observation.pause().map_or(0, seconds_left),
+        "decision": **decision,
+        "next": { "state": next.key(), "text": command_flags.complete(&next.describe(situation)) },
+        "findings": findings.iter().map(finding).collect::<Vec<_>>(),
+        "release": ReleaseProgress::new(observation, spec, &evaluation.policy),
+        "usage": usage,
+        "at": observation.at,
+    })
+}
+
+pub fn next_limits(policy: &Policy, observation: &Observation) -> Value {
+    let next = policy.next_limits(observation);
+    next.map_or(Value::Null, |(at, limits)| json!({ "at": at.timestamp(), "min": limits.min, "max": limits.max }))
+}
+
+/// The document of `info`, with the droplets as the API returns them.
+pub fn info(config: &Config, token_origin: &str, observation: &Observation, droplets: &[Value]) -> Value {
+    let cluster = config.cluster();
+    let (spec, policy) = (&cluster.spec, &cluster.policy);
+    let base = observation.base_member().map(|member| &member.droplet);
+    let is_base = |droplet: &&Value| base.is_some_and(|base| droplet["id"].as_u64() == Some(base.id.0));
+    json!({
+        "config": {
+            "tag": spec.tag,
+            "baseDropletName": spec.base_droplet,
+            "snapshotName": spec.snapshot,
+            "cloneNamePrefix": spec.clone_prefix,
+            "LoadBalancerName": spec.load_balancer,
+            "maxDropletsInCluster": policy.max,
+            "scalingInterval": policy.scaling_interval.as_secs(),
+            "scaleUpWhen": thresholds(&policy.scale_up),
+            "scaleDownWhen": thresholds(&policy.scale_down),
+            "minDropletsInCluster": policy.min,
+        },
+        "info": {
+            "dropletCount": observation.count(),
+            "droplets": droplets,
+            "baseDroplet": droplets.iter().find(is_base),
+            "region": base.map_or("", |base| base.region.as_str()),
+            "dropletSize": base.map_or("", |base| base.size.slug.as_str()),
+            "snapshotImageID": observation.snapshot.as_ref().map_or(json!(-1), |snapshot| snapshot.id.into()),
+            "loadBalancerID": observation.load_balancer.as_ref().map_or("", |balancer| balancer.id.0.as_str()),
+            "cost": observation.cost(),
+            "dropletLimit": observation.droplet_limit,
+            "problems": observation.problems,
+        },
+        "nextLimits": next_limits(policy, observation),
+        "cluster": spec.name,
+        "clusters": config.clusters.iter().map(|cluster| &cluster.spec.name).collect::<Vec<_>>(),
+        "configFile": config.file,
+        "token": token_origin,
+        "settings": config.settings.iter().chain(&cluster.settings).collect::<Vec<_>>(),
+        "warnings": config.warnings,
+    })
+}
+
+/// The document of an operation that has ended.
+pub fn operation(state: &OperationState) -> Value {
+    let outcome = state.outcome.as_ref();
+    json!({
+        "success": outcome.is_some_and(Outcome::is_done),
+        "msg": outcome.map_or("it did not end", Outcome::text),
+        "operation": progress(state),
+    })
+}
+
+/// The progress of an operation. Its first clone is also described by the fields that were there before an operation could
+/// work on several.
+pub fn progress(state: &OperationState) -> Value {
+    let mut document = json!(state);
+    if let Some(clone) = state.clones.first() {
+        document["droplet"] = json!(clone.droplet);
+        document["droplet_name"] = json!(clone.name);
+        document["phases"] = json!(clone.phases);
+    }
+    document
+}
+
+/// The document of a dry run. The first clone is also described by the fields that were there before a plan could have several.
+pub fn planned(plan: &impl serde::Serialize) -> Value {
+    let mut plan = json!(plan);
+    if let Some(name) = plan["names"].get(0).cloned() {
+        plan["name"] = name;
+    }
+    if let Some(Value::Object(clone)) = plan["clones"].get(0).cloned() {
+        clone.into_iter().for_each(|(key, value)| plan[key] = value);
+    }
+    json!({ "success": true, "msg": "dry run: nothing was changed", "dryRun": true, "plan": plan })
+}
+
+/// The document of an operation that was not started.
+pub fn refused(reason: &str) -> Value {
+    json!({ "success": false, "msg": reason })
+}
+
+/// The document of `auto`, with that of the operation for this action.
+pub fn auto(status: &Value, action: ScalingAction, operation: Value) -> Value {
+    let (up, down) = match action {
+        ScalingAction::Up => (operation, refused("")),
+        ScalingAction::Down => (refused(""), operation),
+        ScalingAction::NoChange => (refused(""), refused("")),
+    };
+    json!({ "status": status, "scaleUp": up, "scaleDown": down })
+}

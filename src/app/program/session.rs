@@ -1,0 +1,240 @@
+//! Opens a configured cluster: configuration, token, client and journal.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::LocalBoxFuture;
+use tokio::runtime::Runtime;
+
+use super::cluster_flags::ClusterFlags;
+use super::console::Console;
+use super::exit::{Exit, Failure};
+use super::json::SCALE_GO_METRICS;
+use super::request_cache::RequestCache;
+use crate::app::program::options::Global;
+use crate::config::{self, Config, Environment, Flags, ProgramConfig, Token};
+use crate::control::journal::{Author, JournalWriter};
+use crate::control::observe::{ClusterObserver, MetricSelection};
+use crate::control::recording::{LastWordsHooks, Recorder, RecordingLimits};
+use crate::control::scaling::Nonces;
+use crate::control::worker::ClusterController;
+use crate::io::cloud::ConsistentCloud;
+use crate::io::cloud::digitalocean::{Client, ClientOptions, TokenSource};
+use crate::io::ssh::ConfiguredHooks;
+use crate::model::cluster::{ClusterSpec, Metric, Nonce, Observation};
+use crate::model::policy::{ForecastMode, Policy};
+
+/// How long threads may take to end after the command.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(100);
+
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// A configuration and a client for its account.
+pub struct Session {
+    pub config: Config,
+    /// The origin of the token, for messages.
+    pub token_origin: String,
+    pub client: Arc<Client>,
+    /// The client for changes. The observers and controllers of this session show them.
+    pub cloud: Arc<ConsistentCloud>,
+    /// The programs that the client runs. A changed configuration has to be passed on to them.
+    pub hooks: Arc<ConfiguredHooks>,
+    /// Reads the last words of failed clones.
+    pub last_words: Arc<LastWordsHooks>,
+    /// It is on wherever the journal is.
+    pub recorder: Option<Arc<Recorder>>,
+    /// With `--dry-run`, requests are printed instead of sent.
+    pub dry_run: bool,
+    /// Flags to append to suggested commands, so that they reach the same cluster.
+    pub command_flags: ClusterFlags,
+    journal_writer: Option<Arc<JournalWriter>>,
+    request_cache: Option<RequestCache>,
+}
+
+impl Session {
+    /// Opens the selected cluster.
+    pub fn open(global: &Global, environment: &Environment, console: Console) -> Result<Self, Failure> {
+        Self::open_with(&global.flags, global, environment, console)
+    }
+
+    /// Like [`Self::open`], but does not require a selected cluster.
+    pub fn open_all(global: &Global, environment: &Environment, console: Console) -> Result<Self, Failure> {
+        Self::open_with(&Flags { any_cluster: true, ..global.flags.clone() }, global, environment, console)
+    }
+
+    /// `flags` replace those in `global`.
+    fn open_with(flags: &Flags, global: &Global, environment: &Environment, console: Console) -> Result<Self, Failure> {
+        let ProgramConfig { config, hooks: of_clusters, retention } = ProgramConfig::load(flags, environment)?;
+        let (client, token_origin) = connect(&config, config::token(flags, environment)?, flags, environment, console)?;
+        let hooks = Arc::new(ConfiguredHooks::default());
+        hooks.configure(&config.ssh, &of_clusters);
+        let state_folder = environment.state_folder();
+        let cache = |folder| RequestCache::new(folder, &config.api_url.to_string(), &config.cluster().spec);
+        let request_cache = state_folder.as_deref().map(cache);
+        let folder = state_folder.filter(|_| config.journal);
+        let author = author(environment);
+        let limits = RecordingLimits::new(retention.days, retention.megabytes);
+        let recorder = |folder| Arc::new(Recorder::new(folder, &config.api_url.to_string(), &author.run, limits));
+        let recorder = folder.as_deref().map(recorder);
+        let last_words = Arc::new(LastWordsHooks::new(Arc::clone(&hooks), recorder.clone()));
+        let client = Arc::new(client.with_hooks(last_words.clone()));
+        let journal_writer = folder.map(|folder| Arc::new(JournalWriter::new(&folder, author)));
+        let command_flags = ClusterFlags::new(global, &config);
+        let dry_run = global.dry_run;
+        let cloud = Arc::new(ConsistentCloud::new(client.clone(), &config.cluster().spec.timing));
+        Ok(Self {
+            config,
+            token_origin,
+            client,
+            cloud,
+            hooks,
+            last_words,
+            recorder,
+            dry_run,
+            command_flags,
+            journal_writer,
+            request_cache,
+        })
+    }
+
+    /// The journal writer, unless the journal is off.
+    pub fn journal_writer(&self) -> Option<Arc<JournalWriter>> {
+        self.journal_writer.clone()
+    }
+
+    /// Waits until the journal is written, and warns if it cannot be.
+    pub fn flush_journal(&self, console: Console) {
+        let Some(writer) = &self.journal_writer else { return };
+        writer.flush();
+        if let Some(error) = writer.take_error() {
+            console.warn(&error);
+        }
+    }
+
+    /// Returns an observer of the selected cluster that reads no metrics.
+    pub fn observer(&self) -> ClusterObserver {
+        ClusterObserver::new(self.client.clone(), Arc::clone(self.spec()), MetricSelection::default())
+            .with_writes_of(Arc::clone(&self.cloud))
+    }
+
+    /// Reads the selected cluster with what tells sick droplets from others.
+    pub async fn observe_symptoms(&self) -> Result<Observation, Failure> {
+        let selection =
+            MetricSelection { essential: vec![Metric::Cpu], shown: vec![Metric::Memory], ..MetricSelection::default() };
+        Ok(ClusterObserver::new(self.client.clone(), Arc::clone(self.spec()), selection).observe().await?)
+    }
+
+    /// Returns a controller for the selected cluster.
+    pub fn controller(&self) -> ClusterController {
+        let (spec, policy) = (Arc::clone(self.spec()), Arc::clone(self.policy()));
+        let metrics = SCALE_GO_METRICS.map(|(metric, _)| metric);
+        let has_forecast = policy.forecast != ForecastMode::Off;
+        let controller =
+            ClusterController::new(self.client.clone(), spec, policy, &metrics, Duration::ZERO, random_nonces())
+                .with_writes_of(Arc::clone(&self.cloud))
+                .with_journal(self.journal_writer());
+        match self.request_cache.clone().filter(|_| has_forecast) {
+            Some(cache) => controller.with_requests(cache.load(), Arc::new(move |requests| cache.save(requests))),
+            None => controller,
+        }
+    }
+
+    /// Returns a controller that also reads what can be a problem.
+    pub fn status_controller(&self) -> ClusterController {
+        let mut controller = self.controller();
+        controller.show(&[&SCALE_GO_METRICS.map(|(metric, _)| metric)[..], &Metric::WATCHED].concat(), Duration::ZERO);
+        controller
+    }
+
+    /// Returns a controller that may change the cluster.
+    pub fn scaling_controller(&self) -> ClusterController {
+        self.controller().with_upgrade(!self.dry_run && !self.config.read_only)
+    }
+
+    pub fn spec(&self) -> &Arc<ClusterSpec> {
+        &self.config.cluster().spec
+    }
+
+    /// The selected cluster's scaling policy.
+    pub fn policy(&self) -> &Arc<Policy> {
+        &self.config.cluster().policy
+    }
+}
+
+/// Writes the rest of the journal, even after an error.
+impl Drop for Session {
+    fn drop(&mut self) {
+        if let Some(writer) = &self.journal_writer {
+            writer.flush();
+        }
+        if let Some(recorder) = &self.recorder {
+            recorder.flush(FLUSH_TIMEOUT);
+        }
+    }
+}
+
+/// Returns a client, and the origin of its token. Without a cluster, it only reads.
+pub(super) fn connect(
+    config: &Config,
+    token: Token,
+    flags: &Flags,
+    environment: &Environment,
+    console: Console,
+) -> Result<(Arc<Client>, String), Failure> {
+    for warning in config.warnings.iter().chain(&token.warnings) {
+        console.warn(warning);
+    }
+    // Another context may be current when the token is read again, but its account is not the one that is managed.
+    let same_flags = Flags { context: token.context.clone(), ..flags.clone() };
+    let same_environment = environment.clone();
+    let token_source: TokenSource =
+        Arc::new(move || config::token(&same_flags, &same_environment).ok().map(|token| token.secret));
+    let options = ClientOptions::new(config.api_url.clone(), token.secret);
+    let options = ClientOptions { token_source: Some(token_source), only_reads: config.clusters.is_empty(), ..options };
+    Ok((Arc::new(Client::new(options)?), token.origin))
+}
+
+fn author(environment: &Environment) -> Author {
+    let user = ["USER", "LOGNAME", "USERNAME"].into_iter().find_map(|name| environment.variable(name));
+    Author::for_this_process(user, Nonce::new(fastrand::u64(..)).to_string())
+}
+
+/// Returns a generator of random operation ids.
+pub fn random_nonces() -> Nonces {
+    Arc::new(|| Nonce::new(fastrand::u64(..)))
+}
+
+/// Runs a future on a new single-threaded runtime.
+pub fn block_on<T>(future: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    // Otherwise the runtime's loop is compiled for each command.
+    let future: LocalBoxFuture<'_, _> = Box::pin(future);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime =
+        runtime.map_err(|error| Failure::new(Exit::Failed, format!("cannot start the async runtime: {error}")))?;
+    let result = runtime.block_on(future);
+    shut_down(runtime);
+    result
+}
+
+/// Ends a runtime. Dropping it would wait for running DNS lookups, which can take minutes.
+pub fn shut_down(runtime: Runtime) {
+    runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_blocked_thread_does_not_delay_the_end() {
+        let (release, blocked) = std::sync::mpsc::channel::<()>();
+        let (start, started) = tokio::sync::oneshot::channel();
+        let lookup = move || start.send(()).map(|()| blocked.recv());
+        let command = async {
+            drop(tokio::task::spawn_blocking(lookup));
+            started.await.map_err(|error| Failure::new(Exit::Failed, error.to_string()))
+        };
+        assert_eq!(block_on(command), Ok(()));
+        drop(release);
+    }
+}

@@ -1,0 +1,176 @@
+//! The operations of the function `scale.go`, called like a web function: `/?op=status`, or with `op` in the body. The documents
+//! are the same.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Map, Value, json};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use super::clusters::Running;
+use super::documents::{self, STOPPED};
+use crate::app::program::json::{info, operation, refused};
+use crate::control::scaling::{OperationKind, Order};
+use crate::control::worker::{AppState, ClusterState, ConnectionState, Event, EventKind};
+use crate::io::cloud::DynCloud;
+use crate::io::cloud::digitalocean::Client;
+use crate::model::policy::Refusal;
+
+/// How long the API's own description of the droplets is kept, so that no client can use up the API requests.
+const CACHE_TIME: Duration = Duration::from_secs(60);
+
+/// The API's droplets of a cluster, or why they could not be read.
+type DropletDocuments = Result<Vec<Value>, String>;
+
+pub type Parameters = BTreeMap<String, String>;
+
+/// Reads the parameters in a query and in a body, which is a JSON object or a form. Those in the body take precedence, as they did for
+/// the function. The content type does not matter, since timers often send none.
+pub fn parameters(query: &str, body: &[u8]) -> Parameters {
+    let form = |text| form_urlencoded::parse(text).into_owned();
+    let mut parameters: Parameters = form(query.as_bytes()).collect();
+    match serde_json::from_slice::<Map<String, Value>>(body) {
+        Ok(object) => {
+            parameters.extend(object.into_iter().filter_map(|(name, value)| Some((name, value.as_str()?.to_owned()))));
+        }
+        Err(_) => parameters.extend(form(body)),
+    }
+    parameters
+}
+
+/// Runs operations for HTTP clients.
+pub struct Function {
+    client: Arc<Client>,
+    token_origin: String,
+    /// What each cluster's last request returned, and when.
+    droplets: Mutex<HashMap<String, (Instant, DropletDocuments)>>,
+}
+
+impl Function {
+    pub fn new(client: Arc<Client>, token_origin: String) -> Self {
+        Self { client, token_origin, droplets: Mutex::default() }
+    }
+
+    /// Returns the document of an operation. Only trusted clients can change anything.
+    pub async fn run(&self, parameters: &Parameters, clusters: &[Arc<Running>], is_trusted: bool) -> Value {
+        self.answer(parameters, clusters, is_trusted).await.unwrap_or_else(|error| json!({ "error": error }))
+    }
+
+    async fn answer(
+        &self,
+        parameters: &Parameters,
+        clusters: &[Arc<Running>],
+        is_trusted: bool,
+    ) -> Result<Value, String> {
+        let operation = parameters.get("op").map_or("", String::as_str);
+        if !["info", "status", "up", "down", "auto"].contains(&operation) {
+            return Err("unknown operation. Add ?op=info, status, up, down or auto to the URL".to_owned());
+        }
+        let cluster = find(clusters, parameters.get("cluster").map(String::as_str))?;
+        if !is_trusted && !["info", "status"].contains(&operation) {
+            return Err("send the secret of --secret-file in the header X-Require-Whisk-Auth".to_owned());
+        }
+        match operation {
+            "info" => self.info(cluster).await,
+            "status" => documents::status(&cluster.config, &*self.current_state(cluster)?),
+            "auto" => {
+                self.current_state(cluster)?;
+                // The service scales automatically.
+                documents::auto(&cluster.config, &mut cluster.handle.state.clone()).await
+            }
+            "up" => Ok(scale(cluster, OperationKind::UP).await),
+            _ => Ok(scale(cluster, OperationKind::DOWN).await),
+        }
+    }
+
+    async fn info(&self, running: &Running) -> Result<Value, String> {
+        let state = self.current_state(running)?;
+        let observation = state.clusters[0].observation.as_ref().ok_or(documents::NOT_READ)?;
+        let droplets = self.droplets(running).await?;
+        Ok(info(&running.config, &self.token_origin, observation, &droplets))
+    }
+
+    async fn droplets(&self, running: &Running) -> DropletDocuments {
+        let spec = &running.config.cluster().spec;
+        let mut cache = self.droplets.lock().await;
+        if let Some((_, droplets)) = cache.get(&spec.name).filter(|(at, _)| at.elapsed() < CACHE_TIME) {
+            return droplets.clone();
+        }
+        let droplets = self.client.droplet_documents(&spec.tag).await.map_err(|error| error.explain());
+        cache.insert(spec.name.clone(), (Instant::now(), droplets.clone()));
+        droplets
+    }
+
+    /// Returns the state of a cluster, unless the last successful refresh is too old.
+    fn current_state(&self, running: &Running) -> Result<Arc<AppState>, String> {
+        let state = running.state();
+        match &state.clusters[0] {
+            cluster if running.is_current(cluster, self.client.clock().now()) => Ok(state),
+            ClusterState { connection: ConnectionState::Failing { error, .. }, .. } => Err(error.clone()),
+            _ => Err(documents::NOT_READ.to_owned()),
+        }
+    }
+}
+
+/// Returns the named cluster, or the only one.
+fn find<'a>(clusters: &'a [Arc<Running>], name: Option<&str>) -> Result<&'a Running, String> {
+    let names = || clusters.iter().map(|cluster| cluster.name()).collect::<Vec<_>>().join(", ");
+    match (name, clusters) {
+        (None, [only]) => Ok(only),
+        (None, _) => Err(format!("several clusters are configured. Add &cluster=NAME to the URL: {}", names())),
+        (Some(name), _) => {
+            let cluster = clusters.iter().find(|cluster| cluster.name() == name);
+            cluster.map(AsRef::as_ref).ok_or_else(|| format!("unknown cluster (configured: {})", names()))
+        }
+    }
+}
+
+/// Adds or removes a clone, and waits for the result. A refusal costs no API request.
+async fn scale(running: &Running, kind: &OperationKind) -> Value {
+    let mut states = running.handle.state.clone();
+    let before = Arc::clone(&states.borrow_and_update());
+    // Two requests at the same time could not tell their results apart.
+    let request = running.scaling.try_lock();
+    if request.is_err() || before.clusters[0].is_operating() {
+        return refused(&Refusal::InFlight { host: None, lock_expires_in: None }.to_string());
+    }
+    let order = match order(&before, kind) {
+        Ok(order) => order,
+        Err(refusal) => return refused(&refusal),
+    };
+    if !running.handle.order(0, order) {
+        return refused(STOPPED);
+    }
+    let before = before.clusters[0].events.last().map(|event| (event.id, event.count));
+    let result = states.wait_for(|state| ending(&state.clusters[0], kind, before).is_some()).await;
+    let Ok(state) = result.map(|state| Arc::clone(&state)) else { return refused(STOPPED) };
+    let cluster = &state.clusters[0];
+    match (ending(cluster, kind, before), &cluster.operation) {
+        (Some(Event { kind: EventKind::OperationEnded { .. }, .. }), Some(ended)) => operation(ended),
+        (event, _) => refused(&event.map_or_else(String::new, Event::text)),
+    }
+}
+
+fn order(state: &AppState, kind: &OperationKind) -> Result<Order, String> {
+    let cluster = &state.clusters[0];
+    let unknown = || documents::NOT_READ.to_owned();
+    if let Some(refusal) = state.refusal() {
+        return Err(refusal.to_string());
+    }
+    let plan = (kind.request)(None).and_then(|change| cluster.plan(&change)).ok_or_else(unknown)?;
+    Ok(Order::requested(plan.map_err(|refusal| cluster.explain(&refusal))?.change))
+}
+
+/// Returns the event that ends an operation, if it is newer than `before`, an event's id and count.
+fn ending<'a>(cluster: &'a ClusterState, wanted: &OperationKind, before: Option<(u64, u32)>) -> Option<&'a Event> {
+    let is_ending = |event: &&Event| match &event.kind {
+        EventKind::OperationEnded { kind, .. }
+        | EventKind::OperationRefused { kind, .. }
+        | EventKind::OperationDropped(kind) => *kind == wanted && !kind.is_recovery(),
+        EventKind::OperationCrashed(_) => true,
+        _ => false,
+    };
+    cluster.events.iter().rev().take_while(|event| Some((event.id, event.count)) > before).find(is_ending)
+}

@@ -1,0 +1,118 @@
+//! Sends one notification to one receiver.
+
+use std::error::Error;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use reqwest::StatusCode;
+use serde_json::{Value, json};
+
+use crate::config::{Receiver, SecretUrl};
+use crate::io::cloud::digitalocean::{Headers, careful_client, cause, is_loopback};
+use crate::io::hook::{HookCall, Hooks, Processes};
+use crate::model::cluster::format_duration;
+use crate::util::hang::unless_hanging;
+
+/// How long a receiver may take for a notification.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A receiver that asks for a longer pause is tried again after this time.
+const LONGEST_PAUSE: Duration = Duration::from_secs(3600);
+
+/// The variables that a command gets, and the fields of the document that they have.
+const VARIABLES: [(&str, &str); 6] = [
+    ("DROPSCALE_ID", "id"),
+    ("DROPSCALE_TIME", "time"),
+    ("DROPSCALE_CLUSTER", "cluster"),
+    ("DROPSCALE_EVENT", "event"),
+    ("DROPSCALE_RESOLVED", "resolved"),
+    ("DROPSCALE_MESSAGE", "message"),
+];
+
+/// Why a notification was not sent. The text never contains the URL.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SendError {
+    /// The receiver will never accept this notification.
+    #[error("{0}")]
+    Rejected(String),
+    /// It may accept it later.
+    #[error("{0}")]
+    Temporary(String),
+    /// It asks to be sent nothing for this long.
+    #[error("{text}, asks to wait {}", format_duration(*.pause))]
+    Busy { text: String, pause: Duration },
+}
+
+/// Sends a test to a receiver, once.
+pub async fn send_test(receiver: &Receiver, cluster: &str, now: Timestamp) -> Result<(), String> {
+    let test = json!({
+        "id": format!("{cluster}-test-{}", now.as_second()), "time": format!("{now:.0}"), "cluster": cluster, "event": "test",
+        "resolved": null, "message": "This is a test from `dropscale doctor --notify`",
+    });
+    send(receiver, &test).await.map_err(|error| error.to_string())
+}
+
+/// Sends the document of a notification once.
+pub(super) async fn send(receiver: &Receiver, notification: &Value) -> Result<(), SendError> {
+    let field = |name: &str| notification[name].as_str().unwrap_or_default().to_owned();
+    match receiver {
+        Receiver::Webhook(url) => request(url, Some(notification.to_string())).await,
+        Receiver::Heartbeat(url) => request(url, None).await,
+        Receiver::Slack(url) => {
+            let text = format!("{}: {}", field("cluster"), field("message"));
+            let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+            request(url, Some(json!({ "text": text }).to_string())).await
+        }
+        Receiver::Command(words) => {
+            let (words, variables) = (words.clone(), VARIABLES.map(|(variable, name)| (variable, field(name))).into());
+            let result = Processes.run(HookCall { words, variables, limit: TIMEOUT, has_output: true }).await;
+            result.map(drop).map_err(|error| SendError::Temporary(error.to_string()))
+        }
+    }
+}
+
+/// Posts a JSON document, or only gets the URL.
+async fn request(url: &SecretUrl, body: Option<String>) -> Result<(), SendError> {
+    let url = url.expose().clone();
+    let (is_local, is_encrypted) = (url.host_str().is_some_and(is_loopback), url.scheme() == "https");
+    let build = move || careful_client(is_local, is_encrypted).timeout(TIMEOUT).build();
+    let client = unless_hanging("the certificates".to_owned(), TIMEOUT, build).await;
+    let client = client.map_err(|error| SendError::Temporary(format!("cannot read the certificates: {error}")))?;
+    let client = client.map_err(no_response)?;
+    let request = match body {
+        Some(body) => client.post(url).header("content-type", "application/json").body(body),
+        None => client.get(url),
+    };
+    let response = request.send().await.map_err(no_response)?;
+    if response.status().is_success() {
+        return Ok(());
+    }
+    let headers = Headers::parse(response.status(), response.headers(), Timestamp::now());
+    Err(http_error(response.status(), headers.retry_after))
+}
+
+fn no_response(error: reqwest::Error) -> SendError {
+    let error = error.without_url();
+    let cause = if error.is_timeout() { "no response in time".to_owned() } else { cause(&error) };
+    // The libraries have no types that survive the wrapping of these errors.
+    let mut chain = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
+    SendError::Temporary(if cause.contains("UnknownIssuer") {
+        format!("{cause}. Add its authority to the system's certificates, or name it in SSL_CERT_FILE")
+    } else if chain.any(|error| error.to_string().starts_with("tunnel error")) {
+        format!("the proxy failed: {cause}")
+    } else {
+        cause
+    })
+}
+
+pub(super) fn http_error(status: StatusCode, retry_after: Option<Duration>) -> SendError {
+    let redirect = if status.is_redirection() { ". Redirects are not followed, so correct the URL" } else { "" };
+    let text = format!("HTTP {}{redirect}", status.as_u16());
+    // Timeout, too early, and too many requests.
+    let is_rejected = status.is_client_error() && ![408, 425, 429].contains(&status.as_u16());
+    match retry_after.filter(|pause| !pause.is_zero()) {
+        Some(pause) => SendError::Busy { text, pause: pause.min(LONGEST_PAUSE) },
+        None if is_rejected => SendError::Rejected(text),
+        None => SendError::Temporary(text),
+    }
+}

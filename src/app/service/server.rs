@@ -1,0 +1,252 @@
+//! The HTTP server of `--listen`. Clients can read on this machine; everything else needs the secret.
+//!
+//! `/metrics` and `/healthz` are for monitoring. Every other path is the function's URL.
+
+use std::convert::Infallible;
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use http_body_util::{BodyExt, Collected, Full, Limited};
+use hyper::body::{Bytes, Incoming};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue, WWW_AUTHENTICATE};
+use hyper::http::request::Parts;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Request, Response, StatusCode};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use secrecy::{ExposeSecret, SecretString};
+use serde_json::json;
+use subtle::ConstantTimeEq;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use super::clusters::Running;
+use super::function::{Function, parameters};
+use super::{AutoArgs, metrics};
+use crate::app::program::console::{Console, pretty};
+use crate::app::program::exit::{Exit, Failure};
+use crate::config::{read_text, warn_if_readable};
+use crate::io::cloud::DynCloud;
+use crate::io::cloud::digitalocean::Client;
+
+/// Each further connection replaces the oldest one.
+const MAX_CONNECTIONS: usize = 64;
+
+/// How long a client may take to send its request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The longest time for a response, which can have to wait for a scaling operation.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1800);
+
+const MAX_BODY_BYTES: usize = 64 << 10;
+
+const MIN_SECRET_LENGTH: usize = 16;
+const MAX_SECRET_BYTES: u64 = 4096;
+
+/// The server and what it serves.
+pub struct Server {
+    clusters: watch::Receiver<Vec<Arc<Running>>>,
+    client: Arc<Client>,
+    function: Function,
+    secret: Option<SecretString>,
+    /// Whether other machines can connect.
+    is_public: bool,
+}
+
+/// Opens the address, if there is one. Other machines may only connect if there is a secret.
+pub async fn listen(args: &AutoArgs, console: Console) -> Result<Option<(TcpListener, Option<SecretString>)>, Failure> {
+    let Some(address) = args.listen else { return Ok(None) };
+    let secret = args.secret_file.as_deref().map(|path| {
+        let failed = |error| Failure::new(Exit::Usage, format!("--secret-file {}: {error}", path.display()));
+        read_secret(path, console).map_err(failed)
+    });
+    let secret = secret.transpose()?;
+    if !address.ip().is_loopback() && secret.is_none() {
+        let text = format!("other machines can reach {address}. Pass --secret-file, or listen on 127.0.0.1");
+        return Err(Failure::new(Exit::Usage, text));
+    }
+    let failed = |error| Failure::new(Exit::Failed, format!("cannot listen on {address}: {error}"));
+    Ok(Some((TcpListener::bind(address).await.map_err(failed)?, secret)))
+}
+
+fn read_secret(path: &Path, console: Console) -> Result<SecretString, String> {
+    let text = read_text(path, MAX_SECRET_BYTES)?;
+    if let Some(warning) = warn_if_readable(path) {
+        console.warn(&warning);
+    }
+    let text = text.trim();
+    if text.len() < MIN_SECRET_LENGTH || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(format!("the secret must have at least {MIN_SECRET_LENGTH} characters and no spaces"));
+    }
+    Ok(text.into())
+}
+
+impl Server {
+    pub fn new(
+        clusters: watch::Receiver<Vec<Arc<Running>>>,
+        client: Arc<Client>,
+        token_origin: String,
+        secret: Option<SecretString>,
+        address: SocketAddr,
+    ) -> Self {
+        let function = Function::new(Arc::clone(&client), token_origin);
+        Self { clusters, client, function, secret, is_public: !address.ip().is_loopback() }
+    }
+
+    /// Serves until the process ends.
+    pub async fn serve(self, listener: TcpListener) {
+        let server = Arc::new(self);
+        let mut connections: Vec<HttpConnection> = Vec::new();
+        loop {
+            let Ok((stream, _)) = listener.accept().await else {
+                // There may be file descriptors again after a moment.
+                sleep(Duration::from_millis(50)).await;
+                continue;
+            };
+            connections.retain(|connection| !connection.task.is_finished());
+            connections.push(Arc::clone(&server).connect(stream));
+            if connections.len() > MAX_CONNECTIONS {
+                // Clients with the secret may be waiting for the end of an operation.
+                let oldest = connections.iter().position(|connection| !connection.is_trusted.load(Ordering::Relaxed));
+                connections.remove(oldest.unwrap_or_default()).task.abort();
+            }
+        }
+    }
+
+    fn connect(self: Arc<Self>, stream: TcpStream) -> HttpConnection {
+        let is_trusted = Arc::new(AtomicBool::new(false));
+        let proven = Arc::clone(&is_trusted);
+        let service = service_fn(move |request| {
+            let (server, proven) = (Arc::clone(&self), Arc::clone(&proven));
+            async move { Ok::<_, Infallible>(server.respond(request, &proven).await) }
+        });
+        let mut builder = http1::Builder::new();
+        builder.timer(TokioTimer::new()).header_read_timeout(REQUEST_TIMEOUT).keep_alive(false);
+        let connection = builder.serve_connection(TokioIo::new(stream), service);
+        // It fails if the client disconnects or is too slow.
+        let task = tokio::spawn(async { drop(timeout(RESPONSE_TIMEOUT, connection).await) });
+        HttpConnection { task, is_trusted }
+    }
+
+    /// Responds to a request with any method, as the function did. Sets `proven` if the client knows the secret.
+    async fn respond(&self, request: Request<Incoming>, proven: &AtomicBool) -> Response<Full<Bytes>> {
+        let (request, body) = request.into_parts();
+        let secret = self.check_secret(&request);
+        let is_trusted = secret == Some(true);
+        proven.store(is_trusted, Ordering::Relaxed);
+        // Some clients only read the response after they have sent the whole body.
+        let body = timeout(REQUEST_TIMEOUT, Limited::new(body, MAX_BODY_BYTES).collect()).await;
+        let body = body.ok().and_then(Result::ok).map(Collected::to_bytes).unwrap_or_default();
+        if let Some(refusal) = self.refuse(&request, secret) {
+            return refusal;
+        }
+        let clusters = self.clusters.borrow().clone();
+        match request.uri.path() {
+            "/healthz" => self.health(&clusters),
+            "/metrics" => {
+                let page = metrics::page(&clusters, self.client.clock().now());
+                response(StatusCode::OK, "text/plain; version=0.0.4; charset=utf-8", page)
+            }
+            path => {
+                let parameters = parameters(request.uri.query().unwrap_or_default(), &body);
+                if path != "/" && !parameters.contains_key("op") {
+                    return text(StatusCode::NOT_FOUND, "Use /metrics, /healthz or /?op=status\n");
+                }
+                let document = self.function.run(&parameters, &clusters, is_trusted).await;
+                response(StatusCode::OK, "application/json", pretty(&document))
+            }
+        }
+    }
+
+    /// Returns the response to a client that may not even read.
+    fn refuse(&self, request: &Parts, secret: Option<bool>) -> Option<Response<Full<Bytes>>> {
+        // The health reveals no more than the names of clusters, and load balancers ask for it by any name.
+        if secret == Some(true) || request.uri.path() == "/healthz" {
+            return None;
+        }
+        if self.is_public || is_forwarded(request) || secret == Some(false) {
+            return Some(unauthorized());
+        }
+        // A web page could otherwise reach this address through a domain name of its own.
+        let advice = "Use an IP address or localhost in the URL, or send the secret\n";
+        (!has_local_host(request)).then(|| text(StatusCode::FORBIDDEN, advice))
+    }
+
+    fn health(&self, clusters: &[Arc<Running>]) -> Response<Full<Bytes>> {
+        let now = self.client.clock().now();
+        let outdated = clusters.iter().filter(|cluster| !cluster.is_current(&cluster.state().clusters[0], now));
+        let outdated: Vec<&str> = outdated.map(|cluster| cluster.name()).collect();
+        if outdated.is_empty() {
+            return text(StatusCode::OK, "ok\n");
+        }
+        text(StatusCode::SERVICE_UNAVAILABLE, &format!("no current data: {}\n", outdated.join(", ")))
+    }
+
+    /// Returns whether the client has sent the right secret, or `None` if it has sent none or none is configured.
+    fn check_secret(&self, request: &Parts) -> Option<bool> {
+        let secret = self.secret.as_ref()?.expose_secret().as_bytes();
+        let header = request.headers.get("x-require-whisk-auth").map(HeaderValue::as_bytes);
+        let bearer = request.headers.get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+        header.or(bearer).map(|sent| sent.ct_eq(secret).into())
+    }
+}
+
+struct HttpConnection {
+    task: JoinHandle<()>,
+    /// Whether the client has sent the secret.
+    is_trusted: Arc<AtomicBool>,
+}
+
+/// Returns true if a proxy has passed the request on: the client can be on any machine, although the connection is local.
+fn is_forwarded(request: &Parts) -> bool {
+    let mut names = request.headers.keys().map(HeaderName::as_str);
+    names.any(|name| ["forwarded", "via", "x-real-ip"].contains(&name) || name.starts_with("x-forwarded-"))
+}
+
+/// Returns true if the request was sent to an IP address or to localhost.
+fn has_local_host(request: &Parts) -> bool {
+    let host = request.headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+    let name = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(name, _)| name);
+    let bare = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name);
+    name.eq_ignore_ascii_case("localhost") || bare.parse::<IpAddr>().is_ok()
+}
+
+fn unauthorized() -> Response<Full<Bytes>> {
+    let error = "wrong or missing secret. Send the one in --secret-file as a bearer token or in X-Require-Whisk-Auth";
+    let mut response = response(StatusCode::UNAUTHORIZED, "application/json", pretty(&json!({ "error": error })));
+    response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    response
+}
+
+fn text(status: StatusCode, body: &str) -> Response<Full<Bytes>> {
+    response(status, "text/plain; charset=utf-8", body.to_owned())
+}
+
+fn response(status: StatusCode, content_type: &'static str, body: String) -> Response<Full<Bytes>> {
+    let mut response = Response::new(Full::new(Bytes::from(body)));
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_ip_addresses_and_localhost_are_local_hosts() {
+        let is_local =
+            |host: &str| has_local_host(&Request::builder().header(HOST, host).body(()).unwrap().into_parts().0);
+        for host in ["localhost", "localhost:9184", "127.0.0.1:9184", "10.0.0.4", "[::1]:9184", "[::1]"] {
+            assert!(is_local(host), "{host}");
+        }
+        for host in ["", "evil.example", "evil.example:9184", "localhost.evil.example", "127.0.0.1.evil.example:80"] {
+            assert!(!is_local(host), "{host}");
+        }
+    }
+}

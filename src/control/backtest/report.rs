@@ -1,0 +1,200 @@
+//! Compares several policies on the same traffic.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::chart::columns;
+use super::replay::{self, Count, Droplets, replay, replayable};
+use super::{ReplayOutcome, Traffic};
+use crate::io::trace::TraceUnit;
+use crate::model::cluster::{ClusterSpec, Metric, Sample, Series, elapsed};
+use crate::model::policy::{ForecastMode, Policy, Thresholds};
+
+/// Without a measurement, the maximum number of droplets is this busy at the highest rate.
+const ASSUMED_PEAK_USAGE: f64 = 0.5;
+
+/// How much earlier traffic forecasts need.
+pub const LEARNING_PERIOD: Duration = Duration::from_secs(14 * 86_400);
+
+/// Where the number of requests that a droplet can handle comes from.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum CapacityOrigin {
+    /// A flag.
+    Given,
+    /// Requests and CPU usage, with this percentage at busy times.
+    Measured(f64),
+    /// The highest rate and the maximum number of droplets.
+    Assumed,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct BacktestInput {
+    pub traffic: Traffic,
+    /// Requests per second before that, for forecasts.
+    pub earlier: Vec<Sample>,
+    /// What the numbers in a file mean. `None` if the traffic is that of the load balancer.
+    pub unit: Option<TraceUnit>,
+    pub droplets: Droplets,
+    /// Where their capacity comes from.
+    pub capacity_origin: CapacityOrigin,
+    /// The number of droplets that the cluster had. Empty if unknown.
+    pub healthy: Series,
+}
+
+/// A policy and what it would have done.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ReportRow {
+    /// Its name, such as `CPU 60%`.
+    pub title: String,
+    pub policy: Policy,
+    /// Whether this is the configured policy.
+    pub is_configured: bool,
+    /// What it would have done.
+    pub outcome: ReplayOutcome,
+}
+
+/// The result of a backtest.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Report {
+    pub cluster: String,
+    /// What was replayed.
+    pub input: BacktestInput,
+    pub rows: Vec<ReportRow>,
+    /// What the cluster really did, if that is known.
+    pub actual: Option<ReplayOutcome>,
+    /// Metrics of the configured policy that cannot be replayed.
+    pub ignored: Vec<Metric>,
+}
+
+/// Returns a capacity that fits the highest rate and the maximum number of droplets.
+pub fn assumed_capacity(traffic: &Traffic, policy: &Policy) -> f64 {
+    traffic.peak() / (policy.max as f64 * ASSUMED_PEAK_USAGE)
+}
+
+impl Report {
+    /// Replays the traffic with each of these CPU targets, and with the configured policy.
+    pub fn new(input: BacktestInput, targets: &[f64], spec: &ClusterSpec, policy: &Policy) -> Self {
+        let ignored = policy.metrics().filter(|metric| !replay::METRICS.contains(metric)).collect();
+        // Nothing can be added within a spending limit while the price is unknown.
+        let max_monthly_cost = policy.max_monthly_cost.filter(|_| input.droplets.price.is_some());
+        let policy = Policy { max_monthly_cost, ..policy.clone() };
+        let configured = replayable(&policy);
+        let with_target = |target: &f64| Policy {
+            targets: [(Metric::Cpu, *target)].into(),
+            scale_up: Thresholds::new(),
+            scale_down: Thresholds::new(),
+            ..policy.clone()
+        };
+        let mut policies: Vec<Policy> = targets.iter().filter_map(|target| replayable(&with_target(target))).collect();
+        policies.extend(configured.clone().filter(|configured| !policies.contains(configured)));
+        let tracked = configured.iter().chain(&policies).find(|policy| !policy.targets.is_empty());
+        let with_forecast = tracked.map(|policy| Policy { forecast: ForecastMode::Full, ..policy.clone() });
+        policies.extend(with_forecast.filter(|policy| input.can_forecast() && !policies.contains(policy)));
+        let row = |policy: Policy| ReportRow {
+            title: title(&policy),
+            is_configured: configured.as_ref() == Some(&policy),
+            outcome: replay(&input.traffic, &input.earlier, input.droplets, spec, &policy),
+            policy,
+        };
+        let rows = policies.into_iter().map(row).collect();
+        Self { cluster: spec.name.clone(), actual: input.actual(), input, rows, ignored }
+    }
+
+    /// Returns the most interesting row: the configured one, or the one in the middle.
+    pub fn main_row(&self) -> Option<&ReportRow> {
+        self.rows.iter().find(|row| row.is_configured).or_else(|| self.rows.get(self.rows.len() / 2))
+    }
+
+    /// Returns the report as JSON, with hourly means.
+    pub fn to_json(&self) -> Value {
+        let BacktestInput { traffic, unit, droplets, capacity_origin, .. } = &self.input;
+        let (origin, measured_at) = match capacity_origin {
+            CapacityOrigin::Given => ("given", None),
+            CapacityOrigin::Measured(cpu) => ("measured", Some(round(*cpu))),
+            CapacityOrigin::Assumed => ("assumed", None),
+        };
+        let hours = usize::try_from(traffic.duration().as_secs().div_ceil(3600)).unwrap_or(1);
+        let hourly = |outcome: &ReplayOutcome| columns(traffic, droplets.capacity, &outcome.serving, hours);
+        let outcome = |outcome: &ReplayOutcome| {
+            let mut document = json!(outcome);
+            document["hourly_droplets"] =
+                hourly(outcome).iter().map(|hour| hour.map(|hour| round(hour.serving))).collect();
+            document
+        };
+        let row = |row: &ReportRow| {
+            json!({
+                "name": row.title,
+                "is_configured": row.is_configured,
+                "targets": row.policy.targets,
+                "forecast": row.policy.forecast,
+                "scale_up": row.policy.scale_up,
+                "scale_down": row.policy.scale_down,
+                "outcome": outcome(&row.outcome),
+            })
+        };
+        let busy = |row: &ReportRow| -> Value {
+            hourly(&row.outcome).iter().map(|hour| hour.map(|hour| round(hour.busy))).collect()
+        };
+        json!({
+            "cluster": self.cluster,
+            "from": traffic.start,
+            "to": traffic.end(),
+            "missing_s": traffic.missing().as_secs(),
+            "resolution_s": traffic.resolution.as_secs(),
+            "unit": unit,
+            "capacity": {
+                "requests_per_second": round(droplets.capacity),
+                "origin": origin,
+                "measured_at_cpu": measured_at,
+            },
+            "price": droplets.price,
+            "results": self.rows.iter().map(row).collect::<Vec<_>>(),
+            "actual": self.actual.as_ref().map(outcome),
+            "hourly_busy_droplets": self.rows.first().map(busy),
+            "ignored_metrics": self.ignored,
+            "model": {
+                "start_s": replay::START_TIME.as_secs(),
+                "removal_s": replay::REMOVAL_TIME.as_secs(),
+                "metrics_step_s": replay::METRICS_STEP.as_secs(),
+                "metrics_delay_s": replay::METRICS_DELAY.as_secs(),
+                "decision_interval_s": replay::DECISION_INTERVAL.as_secs(),
+            },
+        })
+    }
+}
+
+impl BacktestInput {
+    /// Returns true if forecasts know enough earlier traffic.
+    pub fn can_forecast(&self) -> bool {
+        self.earlier.first().is_some_and(|first| elapsed(first.at, self.traffic.start) >= LEARNING_PERIOD)
+    }
+
+    /// Returns what the cluster really did, if its number of droplets is known.
+    fn actual(&self) -> Option<ReplayOutcome> {
+        let samples = self.healthy.samples();
+        let first = samples.first()?;
+        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a count of droplets")]
+        let count = |tick: usize| {
+            let end = samples.partition_point(|sample| sample.at <= self.traffic.time(tick));
+            let serving = samples.get(end.saturating_sub(1)).unwrap_or(first).value as usize;
+            Count { serving, billed: serving, is_at_maximum: false }
+        };
+        let counts: Vec<Count> = (0..self.traffic.rates.len()).map(count).collect();
+        Some(ReplayOutcome::new(&self.traffic, self.droplets, &counts, None))
+    }
+}
+
+fn title(policy: &Policy) -> String {
+    let mut targets = policy.targets.iter();
+    let title = match (targets.next(), targets.next()) {
+        (Some((metric, target)), None) => format!("{} {}", metric.title(), metric.format(*target)),
+        (Some(_), Some(_)) => "All targets".to_owned(),
+        (None, _) => "Thresholds".to_owned(),
+    };
+    title + if policy.forecast == ForecastMode::Off { "" } else { ", forecast" }
+}
+
+fn round(value: f64) -> f64 {
+    (value * 100.0).round() / 100.0
+}

@@ -1,0 +1,107 @@
+//! What autoscaling would have saved behind a load balancer, in one sentence.
+
+use std::fmt;
+use std::time::Duration;
+
+use super::replay::Droplets;
+use super::report::{BacktestInput, CapacityOrigin, Report};
+use super::{ReplayOutcome, Traffic};
+use crate::control::observe::PastTraffic;
+use crate::model::cluster::{ClusterSpec, Cost, Metric, Observation, Price, Timing, dollars, format_duration};
+use crate::model::policy::Policy;
+
+/// The period that is replayed, and the least of it that must be known. A shorter one would lack the night or the peak.
+pub const SAVINGS_PERIOD: Duration = Duration::from_secs(7 * 86_400);
+const MIN_KNOWN: Duration = Duration::from_secs(86_400);
+
+const TARGET_PERCENT: f64 = 60.0;
+
+/// An estimate for the last week.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Savings {
+    /// For how long the traffic is known.
+    pub known: Duration,
+    pub outcome: ReplayOutcome,
+    pub monthly: f64,
+    pub actual_monthly: f64,
+}
+
+/// Why there is no estimate.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NoEstimate {
+    #[error("the load balancer has recorded less than a day of requests")]
+    TooShort,
+    #[error("the droplets send no CPU metrics")]
+    NoCapacity,
+    #[error("the price of the droplets is unknown")]
+    NoPrice,
+    #[error("{0}")]
+    Unread(String),
+}
+
+/// Returns the settings that a watched group is replayed with. Like a person would, it keeps two droplets if it has them.
+pub fn assumed_policy(observation: &Observation) -> Policy {
+    let count = observation.serving().count();
+    Policy {
+        min: count.clamp(1, 2),
+        max: (count * 2).max(5),
+        targets: [(Metric::Cpu, TARGET_PERCENT)].into(),
+        ..Policy::default()
+    }
+}
+
+/// Returns the mean price of the serving droplets, if all are known.
+pub fn mean_price(observation: &Observation) -> Option<Price> {
+    let (cost, count) =
+        (Cost::sum(observation.serving().map(|it| it.droplet.size.price)), observation.serving().count() as f64);
+    (cost.unknown == 0 && count > 0.0).then(|| Price { hourly: cost.hourly / count, monthly: cost.monthly / count })
+}
+
+impl Savings {
+    /// Replays the traffic of a group.
+    pub fn estimate(observation: &Observation, past: PastTraffic) -> Result<Self, NoEstimate> {
+        let traffic = Traffic::new(past.requests.samples()).filter(|it| it.known() >= MIN_KNOWN && it.peak() > 0.0);
+        let traffic = traffic.ok_or(NoEstimate::TooShort)?;
+        let (capacity, known) = (past.capacity.ok_or(NoEstimate::NoCapacity)?, traffic.known());
+        let price = mean_price(observation).ok_or(NoEstimate::NoPrice)?;
+        let input = BacktestInput {
+            traffic,
+            earlier: Vec::new(),
+            unit: None,
+            droplets: Droplets { capacity: capacity.requests, price: Some(price) },
+            capacity_origin: CapacityOrigin::Measured(capacity.measured_at),
+            healthy: past.healthy,
+        };
+        let mut report =
+            Report::new(input, &[], &ClusterSpec::watched("", Timing::default()), &assumed_policy(observation));
+        let outcome = report.rows.pop().ok_or(NoEstimate::NoCapacity)?.outcome;
+        let current = price.monthly * observation.serving().count() as f64;
+        let actual_monthly = report.actual.and_then(|actual| actual.monthly_cost).unwrap_or(current);
+        Ok(Self { known, monthly: outcome.monthly_cost.ok_or(NoEstimate::NoPrice)?, outcome, actual_monthly })
+    }
+
+    /// Returns the period in words: `7d`.
+    pub fn period(&self) -> String {
+        format_duration(Duration::from_secs((self.known.as_secs() + 43_200) / 86_400 * 86_400))
+    }
+}
+
+impl fmt::Display for Savings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let counts = || self.outcome.serving.iter().flatten().copied();
+        let droplets = match (counts().min().unwrap_or(0), counts().max().unwrap_or(0)) {
+            (1, 1) => "1 droplet".to_owned(),
+            (least, most) if least == most => format!("{most} droplets"),
+            (least, most) => format!("{least} to {most} droplets"),
+        };
+        let (monthly, actual) = (self.monthly.round(), self.actual_monthly.round());
+        let saved =
+            if monthly < actual { format!("about {}/mo", dollars(actual - monthly)) } else { "nothing".to_owned() };
+        write!(
+            f,
+            "Autoscaling would have saved {saved}: {droplets} at {TARGET_PERCENT}% CPU, for {} instead of {}",
+            dollars(monthly),
+            dollars(actual)
+        )
+    }
+}

@@ -1,0 +1,136 @@
+//! The load balancer in front of the cluster.
+
+use shell_words::quote;
+
+use super::{Diagnosis, Facts, Topic};
+use crate::model::cluster::{LoadBalancer, MAX_MEMBERS_BY_ID, Membership};
+use crate::model::findings::Level;
+
+/// A problem with the load balancer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum BalancerFault {
+    /// DigitalOcean could not set it up.
+    Broken { name: String },
+    /// The droplets are behind another one.
+    Other { name: String, other: String },
+    /// It selects droplets by a tag that no droplet of the cluster has.
+    OtherTag { name: String, tag: String, settings: String },
+    /// Clones are created in another VPC or region.
+    Unreachable { name: String, vpc: Option<String>, is_configured: bool },
+    /// It lists its droplets by id, but the cluster may have more than it can list.
+    ListsTooFew { name: String, max: usize, tag: String, settings: String },
+}
+
+pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
+    let mut faults = Vec::new();
+    if let Some(balancer) = &facts.observation.load_balancer {
+        faults.extend((balancer.status == "errored").then(|| BalancerFault::Broken { name: balancer.name.clone() }));
+        faults.extend(check_network(balancer, facts));
+        faults.extend(check_membership(balancer, facts));
+    }
+    faults.iter().map(|fault| fault.explain(facts)).collect()
+}
+
+/// Returns the page of a load balancer in the control panel.
+fn page(balancer: &LoadBalancer) -> String {
+    format!("https://cloud.digitalocean.com/networking/load_balancers/{}", balancer.id)
+}
+
+fn check_network(balancer: &LoadBalancer, facts: &Facts<'_>) -> Option<BalancerFault> {
+    let base = &facts.observation.base_member()?.droplet;
+    let clone = &facts.spec.clone;
+    let region = clone.region.as_ref().unwrap_or(&base.region);
+    let vpc = clone.vpc.as_ref().or(base.vpc.as_ref());
+    let is_other_region = !balancer.is_global() && balancer.region != *region;
+    let is_other_vpc = balancer.vpc.is_some() && vpc.is_some() && balancer.vpc.as_ref() != vpc;
+    (is_other_region || is_other_vpc).then(|| BalancerFault::Unreachable {
+        name: balancer.name.clone(),
+        vpc: balancer.vpc.clone(),
+        is_configured: clone.vpc.is_some() || clone.region.is_some(),
+    })
+}
+
+/// Returns the tag by which the load balancer selects droplets, if no droplet of the cluster has it.
+pub fn foreign_tag<'a>(facts: &Facts<'a>) -> Option<&'a String> {
+    match &facts.observation.load_balancer.as_ref()?.membership {
+        Membership::ByTag(tag) if facts.observation.members.iter().all(|member| !member.droplet.has_tag(tag)) => {
+            Some(tag)
+        }
+        _ => None,
+    }
+}
+
+fn check_membership(balancer: &LoadBalancer, facts: &Facts<'_>) -> Option<BalancerFault> {
+    if let Some(other) = facts.other_load_balancer() {
+        return Some(BalancerFault::Other { name: balancer.name.clone(), other: other.name.clone() });
+    }
+    if let Some(tag) = foreign_tag(facts).filter(|_| !facts.observation.members.is_empty()) {
+        let (name, tag, settings) = (balancer.name.clone(), tag.clone(), page(balancer));
+        return Some(BalancerFault::OtherTag { name, tag, settings });
+    }
+    let max = facts.max();
+    (balancer.membership == Membership::ById && max > MAX_MEMBERS_BY_ID).then(|| BalancerFault::ListsTooFew {
+        name: balancer.name.clone(),
+        max,
+        tag: facts.spec.tag.clone(),
+        settings: page(balancer),
+    })
+}
+
+impl BalancerFault {
+    fn explain(&self, facts: &Facts<'_>) -> Diagnosis {
+        let cluster = &facts.spec.name;
+        let (problem, consequence, solution) = match self {
+            Self::Broken { name } => (
+                format!("the load balancer {name:?} has an error"),
+                "Droplets may get no traffic.",
+                "Ask DigitalOcean's support: https://cloudsupport.digitalocean.com".to_owned(),
+            ),
+            Self::Other { name, other } => (
+                format!("the cluster's droplets are behind the load balancer {other:?}, not {name:?}"),
+                "New droplets get the requests of another application.",
+                format!("Set `load_balancer = \"{other}\"` in [clusters.{cluster}]"),
+            ),
+            Self::OtherTag { name, tag, settings } => (
+                format!(
+                    "the load balancer {name:?} selects droplets by the tag {tag:?}, which no droplet of the cluster has"
+                ),
+                "They get no requests.",
+                format!("At {settings}/droplets, select the tag {:?} instead", facts.spec.tag),
+            ),
+            Self::Unreachable { name, vpc, is_configured } => (
+                format!("the load balancer {name:?} is not in the same region and VPC as new droplets"),
+                "It cannot reach them.",
+                match vpc {
+                    Some(vpc) if *is_configured => format!("Set `vpc = \"{vpc}\"` in [clusters.{cluster}.clone]"),
+                    _ => format!(
+                        "Create one beside the droplets: {}. Then point your domain to it",
+                        create(&format!("{name}-2"), facts)
+                    ),
+                },
+            ),
+            Self::ListsTooFew { name, max, tag, settings } => (
+                format!("the load balancer {name:?} lists its droplets by ID, and can list only {MAX_MEMBERS_BY_ID}"),
+                "The cluster cannot grow to its maximum.",
+                format!(
+                    "At {settings}/droplets, select the tag {tag:?} instead. Or lower `max` from {max} to {MAX_MEMBERS_BY_ID}"
+                ),
+            ),
+        };
+        Diagnosis::new(Level::Error, Topic::LoadBalancer, problem, consequence, solution)
+    }
+}
+
+/// Returns the command that creates a load balancer for the cluster, and the setting that uses it.
+pub fn create(name: &str, facts: &Facts<'_>) -> String {
+    let base = facts.base();
+    let region = base.map_or("nyc3", |base| &base.region);
+    let vpc = base.and_then(|base| base.vpc.as_ref()).map_or_else(String::new, |vpc| format!(" --vpc-uuid {vpc}"));
+    let rule = "entry_protocol:http,entry_port:80,target_protocol:http,target_port:80";
+    let command = format!(
+        "`doctl compute load-balancer create --name {} --region {region}{vpc} --tag-name {} --forwarding-rules {rule}`",
+        quote(name),
+        facts.spec.tag
+    );
+    if name == facts.spec.load_balancer { command } else { format!("{command}, and set `load_balancer = \"{name}\"`") }
+}

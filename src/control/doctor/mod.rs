@@ -1,0 +1,141 @@
+//! Finds what is wrong with a cluster, and what will go wrong when it scales. Each problem comes with its consequence and with the
+//! command or click that solves it.
+//!
+//! `facts` reads what the checks need. The checks are pure functions, one file for each topic. Each returns typed values, which
+//! turn into a [`Diagnosis`] in one place.
+
+mod clock;
+mod clones;
+mod databases;
+mod facts;
+mod findings;
+mod jobs;
+mod limits;
+mod load_balancer;
+mod login;
+mod missing;
+pub mod rehearse;
+pub(crate) mod report;
+mod sizes;
+mod snapshot;
+mod ssh_keys;
+mod targets;
+mod token;
+
+use std::cmp::Reverse;
+
+pub(crate) use clones::clone_differences;
+pub(crate) use databases::check_databases;
+pub use facts::{Facts, Program};
+pub(crate) use login::check_by_login;
+use serde::Serialize;
+pub use token::{MissingScopes, SCOPES};
+
+use crate::model::cluster::{Droplet, DropletId};
+use crate::model::findings::Level;
+use crate::util::sort::Sort;
+
+/// What a problem is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "the names say it")]
+pub enum Topic {
+    Configuration,
+    Token,
+    Clock,
+    BaseDroplet,
+    Droplet,
+    Cluster,
+    Snapshot,
+    LoadBalancer,
+    Limits,
+    Targets,
+}
+
+/// A problem and its solution.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Diagnosis {
+    /// How important it is.
+    pub level: Level,
+    pub about: Topic,
+    pub problem: String,
+    /// What follows from it. Empty if the problem says it.
+    pub consequence: String,
+    /// What to do, with the command or the address.
+    pub solution: String,
+    /// The droplets that have the problem.
+    pub droplets: Vec<DropletId>,
+    /// The price per month of those that are billed without getting traffic, as far as it is known.
+    pub monthly: Option<f64>,
+    /// How many of them have no known price.
+    pub unpriced: usize,
+    /// What `doctor --fix` does about it.
+    pub fix: Option<Fix>,
+}
+
+/// A repair by `doctor --fix`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Fix {
+    DeleteTag,
+    /// Finishes or undoes the operation.
+    Recover,
+}
+
+impl Diagnosis {
+    /// A valid setting that is probably a mistake. The warning says what to do.
+    pub fn of_configuration(warning: &str) -> Self {
+        Self::new(Level::Warning, Topic::Configuration, warning.to_owned(), "", String::new())
+    }
+
+    /// The result of a test notification.
+    pub(crate) fn of_notification(receiver: &str, result: Result<(), String>) -> Self {
+        let (level, problem, consequence, solution) = match result {
+            Ok(()) => (Level::Info, format!("sent a test to {receiver}, as you"), "", "Check that it has arrived"),
+            Err(error) => (
+                Level::Error,
+                format!("cannot notify {receiver} ({error})"),
+                "Problems go unnoticed.",
+                "Correct it in `notify`",
+            ),
+        };
+        Self::new(level, Topic::Configuration, problem, consequence, solution.to_owned())
+    }
+
+    /// A note about the base droplet. `problem` follows its name.
+    fn of_base_droplet(base: &Droplet, problem: &str, consequence: &str, solution: &str) -> Self {
+        Self::new(Level::Info, Topic::BaseDroplet, format!("{} {problem}", base.name), consequence, solution.to_owned())
+    }
+
+    fn new(level: Level, about: Topic, problem: String, consequence: &str, solution: String) -> Self {
+        let consequence = consequence.to_owned();
+        Self {
+            level,
+            about,
+            problem,
+            consequence,
+            solution,
+            droplets: Vec::new(),
+            monthly: None,
+            unpriced: 0,
+            fix: None,
+        }
+    }
+}
+
+/// Makes all checks. Returns the most important problems first, and nothing for a healthy cluster.
+pub fn diagnose(facts: &Facts<'_>) -> Vec<Diagnosis> {
+    let mut found = token::check(facts);
+    found.extend(clock::check(facts));
+    found.extend(findings::check(facts));
+    found.extend(snapshot::check(facts));
+    found.extend(load_balancer::check(facts));
+    found.extend(jobs::check(facts));
+    found.extend(sizes::check(facts));
+    found.extend(ssh_keys::check(facts));
+    found.extend(clones::check(facts));
+    found.extend(limits::check(facts));
+    found.extend(targets::check(facts));
+    found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
+    found
+}

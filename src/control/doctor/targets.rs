@@ -1,0 +1,105 @@
+//! Targets and thresholds that no load can reach or that even an idle droplet exceeds.
+
+use super::{Diagnosis, Facts, Topic};
+use crate::model::cluster::{Busy, IDLE_FREE_MEMORY, Metric, MetricOrigin};
+use crate::model::findings::Level;
+use crate::model::policy::Thresholds;
+
+/// A value that prevents sensible scaling.
+#[derive(Debug, Clone, PartialEq)]
+struct TargetFault {
+    section: &'static str,
+    metric: Metric,
+    value: f64,
+    fault: Fault,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+enum Fault {
+    /// Even an idle droplet, which has this value, exceeds it.
+    AlwaysExceeded { idle: f64 },
+    /// No droplet can exceed it.
+    NeverExceeded,
+}
+
+pub fn check(facts: &Facts<'_>) -> Vec<Diagnosis> {
+    let policy = facts.policy;
+    let faults = if !policy.targets.is_empty() {
+        check_section("target", &policy.targets, facts)
+    } else if facts.program.has_default_thresholds {
+        // Those that do not suit the size are ignored.
+        Vec::new()
+    } else {
+        let up = check_section("scale_up", &policy.scale_up, facts);
+        let mut down = check_section("scale_down", &policy.scale_down, facts);
+        // Such a metric is ignored, so it does not prevent scaling down either.
+        down.retain(|fault| fault.metric != Metric::FreeMemory || up.iter().all(|other| other.metric != fault.metric));
+        [up, down].concat()
+    };
+    faults.iter().map(|fault| fault.explain(facts)).chain(policy.own_metrics.iter().filter_map(check_query)).collect()
+}
+
+/// Finds a query that turns missing data into zero.
+fn check_query((metric, origin): (&Metric, &MetricOrigin)) -> Option<Diagnosis> {
+    let MetricOrigin::Prometheus { query, .. } = origin else { return None };
+    query.split_whitespace().collect::<String>().to_lowercase().contains("vector(0)").then(|| {
+        let problem = format!("the query of the metric {} falls back to vector(0)", metric.key());
+        let consequence = "If the exporter fails, the metric is 0 and droplets are removed.";
+        Diagnosis::new(Level::Warning, Topic::Targets, problem, consequence, "Remove `or vector(0)`".to_owned())
+    })
+}
+
+fn check_section(section: &'static str, values: &Thresholds, facts: &Facts<'_>) -> Vec<TargetFault> {
+    let check = |(metric, value): (&Metric, &f64)| {
+        let idle = idle_value(*metric, facts).filter(|idle| !metric.is_calmer(*idle, *value));
+        let is_full = matches!(metric, Metric::Cpu | Metric::Memory) && *value >= 100.0;
+        // The load of a saturated CPU is estimated to be above 100%, so a target can be exceeded.
+        let is_impossible = is_full && section != "scale_down" && (section, *metric) != ("target", Metric::Cpu);
+        let fault = match idle {
+            Some(idle) => Fault::AlwaysExceeded { idle },
+            None if is_impossible => Fault::NeverExceeded,
+            None => return None,
+        };
+        Some(TargetFault { section, metric: *metric, value: *value, fault })
+    };
+    values.iter().filter_map(check).collect()
+}
+
+/// Returns the value of a metric on an idle droplet, unless it depends on the application.
+fn idle_value(metric: Metric, facts: &Facts<'_>) -> Option<f64> {
+    match metric {
+        Metric::Cpu => Some(3.0),
+        Metric::Load => Some(0.03),
+        Metric::Memory => Some(100.0 * (1.0 - IDLE_FREE_MEMORY)),
+        Metric::FreeMemory => Some(facts.clone_sizes().first()?.idle_free_memory_mb()),
+        Metric::ResponseTime => Some(1.0),
+        Metric::OutboundBandwidth | Metric::Requests | Metric::Errors | Metric::Disk | Metric::Own(_) => None,
+    }
+}
+
+impl TargetFault {
+    fn explain(&self, facts: &Facts<'_>) -> Diagnosis {
+        let Self { section, metric, value, fault } = self;
+        let (key, value) = (format!("{section}.{}", metric.key()), metric.format(*value));
+        let place = format!("in [clusters.{}.{section}]", facts.spec.name);
+        let (problem, consequence, solution) = match fault {
+            Fault::NeverExceeded => (
+                format!("{key} is {value}, which no droplet can exceed"),
+                "It never adds a droplet.",
+                format!("Set it to a value below 90% {place}"),
+            ),
+            Fault::AlwaysExceeded { idle } => {
+                let idle = metric.format(*idle);
+                let side = if metric.busy() == Busy::High { "above" } else { "below" };
+                let consequence = match (*section, metric) {
+                    ("scale_down", _) => "No droplet is ever removed.",
+                    (_, Metric::FreeMemory) => "The metric is ignored.",
+                    _ => "No number of droplets can reach it.",
+                };
+                let problem = format!("{key} is {value}, but even an idle droplet has about {idle}");
+                (problem, consequence, format!("Set it to a value {side} {idle} {place}"))
+            }
+        };
+        Diagnosis::new(Level::Warning, Topic::Targets, problem, consequence, solution)
+    }
+}

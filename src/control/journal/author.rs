@@ -1,0 +1,35 @@
+//! The author of a record. Several users and timers, on several machines, can scale one cluster.
+
+use serde::{Deserialize, Serialize};
+
+use crate::control::scaling::host_name;
+
+/// The user, machine and process that wrote a record.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Author {
+    /// The user's name, if known.
+    pub user: Option<String>,
+    pub host: Option<String>,
+    /// The process id.
+    pub pid: u32,
+    /// A random id of this run, because process ids are reused.
+    pub run: String,
+}
+
+impl Author {
+    /// The author of records from this process.
+    pub fn for_this_process(user: Option<&str>, run: String) -> Self {
+        // The name is unknown in a systemd timer, for example.
+        let user = user.map_or_else(|| format!("uid{}", rustix::process::getuid().as_raw()), str::to_owned);
+        Self { user: Some(user), host: Some(host_name()), pid: std::process::id(), run }
+    }
+}
+
+impl std::fmt::Display for Author {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let unknown = "?".to_owned();
+        let (user, host) = (self.user.as_ref().unwrap_or(&unknown), self.host.as_ref().unwrap_or(&unknown));
+        write!(f, "{user}@{host}[{}]", self.pid)
+    }
+}

@@ -1,0 +1,155 @@
+//! A line of the journal. Other versions of dropscale can read it: missing fields are unknown, new ones are ignored.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::Author;
+use crate::control::scaling::{CloneProgress, OperationKind, OperationState, Outcome};
+use crate::io::cloud::SentRequest;
+use crate::model::policy::Decision;
+
+/// The version of the format, which is the first field of each line.
+const VERSION: u32 = 1;
+
+/// The phase of the notes that have the output of `clone.prepare`.
+pub(super) const OUTPUT_PHASE: &str = "prepare";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RecordKind {
+    /// A decision led to an operation.
+    Evaluation,
+    /// A phase of an operation started.
+    PhaseBegun,
+    /// A phase of an operation ended.
+    PhaseEnded,
+    /// Something happened within a phase, such as a temporary error.
+    Note,
+    Ended,
+    /// An event of a newer version.
+    #[serde(other)]
+    Unknown,
+}
+
+/// A line of the journal.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Record {
+    /// The version of the format.
+    pub journal: u32,
+    /// The time, by the server's clock.
+    pub at: Timestamp,
+    /// The cluster's name in the configuration.
+    pub cluster: String,
+    /// The id of the account, if it was known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub account: Option<String>,
+    pub event: RecordKind,
+    #[serde(default)]
+    pub who: Author,
+    /// The id of the operation, as in its tags.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operation: Option<String>,
+    /// The kind of operation, such as `up`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The droplet, if it is only one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub droplet: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub droplet_name: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phase: Option<String>,
+    /// The duration of the phase or the operation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seconds: Option<f64>,
+    /// The result of the operation: `done`, `refused` or `failed`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<String>,
+    /// A human-readable text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub text: Option<String>,
+    /// The decision, with the value and thresholds of each metric.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decision: Option<Value>,
+    /// The requests since the last record that changed something or failed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<SentRequest>,
+}
+
+impl Record {
+    pub(super) fn new(at: Timestamp, cluster: &str, event: RecordKind) -> Self {
+        Self {
+            journal: VERSION,
+            at,
+            cluster: cluster.to_owned(),
+            account: None,
+            event,
+            who: Author::default(),
+            operation: None,
+            kind: None,
+            reason: None,
+            droplet: None,
+            droplet_name: None,
+            phase: None,
+            seconds: None,
+            outcome: None,
+            text: None,
+            decision: None,
+            requests: Vec::new(),
+        }
+    }
+
+    /// Returns true if its text is the output of a hook, which can contain secrets.
+    pub(crate) fn has_output(&self) -> bool {
+        self.event == RecordKind::Note && self.phase.as_deref() == Some(OUTPUT_PHASE)
+    }
+
+    /// A decision that leads to an operation of this kind.
+    pub(super) fn from_decision(cluster: &str, decision: &Decision, why: String, kind: &OperationKind) -> Self {
+        Self {
+            kind: Some(kind.key.to_owned()),
+            text: Some(decision.sentence(&why)),
+            reason: Some(why),
+            decision: serde_json::to_value(decision).ok(),
+            ..Self::new(decision.at, cluster, RecordKind::Evaluation)
+        }
+    }
+
+    /// Something that happened in an operation to these clones.
+    pub(super) fn from_operation(
+        cluster: &str,
+        state: &OperationState,
+        clones: &[CloneProgress],
+        at: Timestamp,
+        event: RecordKind,
+    ) -> Self {
+        let names: Vec<&str> = clones.iter().filter_map(|clone| clone.name.as_deref()).collect();
+        let droplet = if let [clone] = clones { clone.droplet } else { None };
+        Self {
+            operation: Some(state.nonce.to_string()),
+            kind: json_name(&state.kind),
+            reason: Some(state.reason.clone()),
+            droplet: droplet.map(|id| id.0),
+            droplet_name: (!names.is_empty()).then(|| names.join(", ")),
+            ..Self::new(at, cluster, event)
+        }
+    }
+
+    /// Adds the outcome of the operation.
+    pub(super) fn outcome(self, outcome: &Outcome) -> Self {
+        let word = match outcome {
+            Outcome::Done(_) => "done",
+            Outcome::Refused(_) => "refused",
+            Outcome::Failed(_) => "failed",
+        };
+        Self { outcome: Some(word.to_owned()), text: Some(outcome.text().to_owned()), ..self }
+    }
+}
+
+/// Returns the name of a value in JSON.
+pub(super) fn json_name(thing: &impl Serialize) -> Option<String> {
+    serde_json::to_value(thing).ok()?.as_str().map(str::to_owned)
+}

@@ -1,0 +1,128 @@
+//! The answers of [`super::next`], and their words.
+
+use std::fmt;
+
+use super::Situation;
+use crate::control::scaling::Order;
+use crate::model::cluster::DropletId;
+use crate::model::findings::Finding;
+use crate::model::policy::Refusal;
+use crate::model::release::{Blockage, NextStep, StepAction, Waiting, droplet_names};
+
+/// What comes next for a goal.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Next {
+    Do(NextOperation),
+    /// Something has to end first, and does so without help.
+    Wait(Delay),
+    Blocked(Obstacle),
+    /// There is nothing to do.
+    Done,
+}
+
+/// An operation that can run now.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct NextOperation {
+    pub order: Order,
+    /// The step of a release that it makes.
+    pub step: Option<StepAction>,
+    /// What to say before it starts.
+    pub announcement: Option<String>,
+}
+
+impl From<Order> for NextOperation {
+    fn from(order: Order) -> Self {
+        Self { order, step: None, announcement: None }
+    }
+}
+
+/// What a goal waits for.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Delay {
+    /// The end of another operation.
+    Lock(Refusal),
+    /// The end of what holds autoscaling back for now, such as the cooldown.
+    Autoscaling(Refusal),
+    /// DigitalOcean is creating these clones.
+    Creation(Vec<DropletId>),
+    /// One answer of the drain command for each of these workers.
+    DrainCommand(Vec<DropletId>),
+    /// A result of `clone.check` for each of these workers.
+    HealthChecks(Vec<DropletId>),
+    /// The last jobs of these workers.
+    Jobs(Vec<DropletId>),
+    Release(Waiting),
+}
+
+/// Why a goal cannot go on.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Obstacle {
+    /// The next operation, if it is known, would be refused.
+    Refused(Option<Order>, Refusal),
+    /// A worker is not removed without help.
+    NotDrained(Finding),
+    /// Scaling or a backoff may still end this one.
+    Release(Blockage),
+}
+
+impl From<Refusal> for Obstacle {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(None, refusal)
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Refused(_, refusal) => refusal.fmt(f),
+            Self::NotDrained(finding) => f.write_str(&finding.text()),
+            Self::Release(blockage) => blockage.fmt(f),
+        }
+    }
+}
+
+impl Next {
+    /// Names its kind in documents.
+    pub fn key(&self) -> &'static str {
+        match self {
+            Self::Do(_) => "do",
+            Self::Wait(_) => "wait",
+            Self::Blocked(_) => "blocked",
+            Self::Done => "done",
+        }
+    }
+
+    /// Describes an answer for autoscaling, unless its decision, the findings or the progress of a release say the same.
+    pub fn remark(&self, situation: Situation<'_>) -> Option<String> {
+        match self {
+            Self::Do(next) => next.order.kind().is_recovery().then(|| format!("Next: {}", self.describe(situation))),
+            Self::Wait(Delay::HealthChecks(_)) | Self::Blocked(Obstacle::Refused(Some(_), _)) => {
+                Some(self.describe(situation))
+            }
+            Self::Blocked(Obstacle::Refused(None, refusal)) => refusal.describe_leavers(situation.observation),
+            Self::Wait(_) | Self::Blocked(_) | Self::Done => None,
+        }
+    }
+
+    /// Describes it in a sentence without a full stop.
+    pub fn describe(&self, Situation { observation, spec, .. }: Situation<'_>) -> String {
+        let names = |ids: &[DropletId]| droplet_names(ids, observation);
+        match self {
+            Self::Do(NextOperation { step: Some(step), .. }) => NextStep::Do(step.clone()).describe(observation, spec),
+            Self::Do(NextOperation { order, .. }) => order.kind().activity.to_owned(),
+            Self::Wait(Delay::Lock(refusal) | Delay::Autoscaling(refusal)) => format!("Waiting: {refusal}"),
+            Self::Wait(Delay::Creation(ids)) => format!("Waiting for DigitalOcean to create {}", names(ids)),
+            Self::Wait(Delay::DrainCommand(ids)) => format!("Waiting for `clone.drain` on {}", names(ids)),
+            Self::Wait(Delay::HealthChecks(ids)) => format!("Waiting for `clone.check` on {}", names(ids)),
+            Self::Wait(Delay::Jobs(ids)) => format!("Waiting for the jobs on {}", names(ids)),
+            Self::Wait(Delay::Release(waiting)) => NextStep::Wait(waiting.clone()).describe(observation, spec),
+            Self::Blocked(Obstacle::Release(blockage)) => format!("The release is blocked: {blockage}"),
+            Self::Blocked(Obstacle::Refused(Some(order), refusal)) => {
+                format!("{} is refused: {}", order.kind().name, refusal.explain(observation))
+            }
+            Self::Blocked(Obstacle::Refused(None, refusal)) => format!("Blocked: {}", refusal.explain(observation)),
+            Self::Blocked(obstacle) => format!("Blocked: {obstacle}"),
+            Self::Done => "Nothing to do".to_owned(),
+        }
+    }
+}

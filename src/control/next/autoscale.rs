@@ -1,0 +1,142 @@
+//! One round of autoscaling: unfinished operations come first, then more droplets, then a running release, then fewer droplets.
+
+use std::sync::Arc;
+
+use super::finish::{self, ask_workers, clones_to_drain, recovery};
+use super::{Attempts, Delay, Next, NextOperation, Obstacle, Situation, release};
+use crate::control::scaling::{Change, Order, Plan, Selection};
+use crate::io::cloud::ApiRequest;
+use crate::model::cluster::{DropletId, Member, Observation, OperationTag, short_list};
+use crate::model::policy::{Decision, Refusal, ScalingAction, ScalingMode};
+use crate::model::release::{Rollout, StepAction};
+
+pub(super) fn next(decision: &Arc<Decision>, situation: Situation<'_>, attempts: &Attempts) -> Next {
+    if situation.policy.mode == ScalingMode::Advise {
+        return Next::Done;
+    }
+    let due = due_order(decision, situation).map(|order| {
+        let is_removal = order.kind().direction == ScalingAction::Down;
+        situation.wait_for_checks().filter(|_| is_removal).unwrap_or_else(|| situation.attempt(order))
+    });
+    let answer = due.or_else(|| ask_workers(situation, attempts)).or_else(|| held_back(decision));
+    answer.unwrap_or_else(|| under_way(situation))
+}
+
+/// Returns what comes next for autoscaling, to show it. The drain commands run beside it.
+pub(crate) fn outlook(decision: &Arc<Decision>, situation: Situation<'_>) -> Next {
+    next(decision, situation, &Attempts::WHILE_DRAINING)
+}
+
+/// Says why the change that the metrics ask for is not made. There is none to make at the minimum, for example.
+fn held_back(decision: &Decision) -> Option<Next> {
+    let refusals = &decision.blocked_by;
+    let needs_person = |refusal: &&Refusal| {
+        refusal.needs_attention()
+            || matches!(refusal, Refusal::MassFailure(_) | Refusal::DrainStuck { .. } | Refusal::NoDrainCommand)
+    };
+    match refusals.iter().find(needs_person) {
+        Some(refusal) => Some(Next::Blocked(refusal.clone().into())),
+        None if refusals.iter().all(Refusal::is_temporary) => {
+            refusals.first().map(|refusal| Next::Wait(Delay::Autoscaling(refusal.clone())))
+        }
+        None => None,
+    }
+}
+
+/// Says what the release, or an earlier operation, is waiting for.
+fn under_way(situation: Situation<'_>) -> Next {
+    let Situation { observation, spec, .. } = situation;
+    let droplets: Vec<DropletId> = observation.members.iter().map(|member| member.droplet.id).collect();
+    let answers = [release::next(None, situation), finish::next(&droplets, situation)];
+    match answers.into_iter().find(|answer| *answer != Next::Done) {
+        // It was not due.
+        Some(Next::Do(_) | Next::Blocked(Obstacle::Refused(Some(_), _))) => {
+            let refusal = Refusal::of_pause_or_backoff(observation, spec).next();
+            refusal.map_or(Next::Done, |refusal| Next::Wait(Delay::Autoscaling(refusal)))
+        }
+        answer => answer.unwrap_or(Next::Done),
+    }
+}
+
+/// Returns the change that a decision asks for.
+pub(crate) fn decided_change(decision: &Decision) -> Option<Change> {
+    let count = decision.change();
+    match decision.action {
+        ScalingAction::Up => Some(Change::Up(count)),
+        ScalingAction::Down => Some(Change::Down(match decision.target() {
+            Some(droplet) => Selection::Droplets(vec![droplet]),
+            None => Selection::Count(count),
+        })),
+        ScalingAction::NoChange => None,
+    }
+}
+
+/// Returns the operation that is due. Unfinished operations are not continued during a pause or backoff.
+pub(crate) fn due_order(decision: &Arc<Decision>, situation: Situation<'_>) -> Option<Order> {
+    let Situation { observation, spec, .. } = situation;
+    if let Some(order) = recovery(observation, Some(decision)) {
+        return Refusal::of_pause_or_backoff(observation, spec).next().is_none().then_some(order);
+    }
+    let intent = match decided_change(decision) {
+        Some(up @ Change::Up(_)) if can_scale_up(situation) => up.into(),
+        change => release_order(decision, situation).map(|order| order.intent).or(change.map(Into::into))?,
+    };
+    Some(Order {
+        intent,
+        decision: Some(Arc::clone(decision)),
+        why: Some(decision.why_in(observation)),
+        shortfall: None,
+    })
+}
+
+/// Returns the next step of the running release. Old droplets stay while more are about to be added.
+pub(crate) fn release_order(decision: &Decision, situation: Situation<'_>) -> Option<Order> {
+    let Situation { observation, spec, policy } = situation;
+    let Next::Do(NextOperation { order, step, .. }) = release::next(None, situation) else { return None };
+    let is_short = || {
+        let is_cooldown = decision.blocked_by.iter().all(|refusal| matches!(refusal, Refusal::Cooldown { .. }));
+        let are_good = Rollout::running(observation, spec, policy).is_some_and(|rollout| rollout.is_judged());
+        decision.wanted == ScalingAction::Up && is_cooldown && are_good && can_scale_up(situation)
+    };
+    let is_delayed = observation.pause().is_some() || (matches!(step, Some(StepAction::Remove(_))) && is_short());
+    (!is_delayed).then_some(order)
+}
+
+fn can_scale_up(situation: Situation<'_>) -> bool {
+    situation.plan(&Order::requested(Change::Up(1))).is_ok()
+}
+
+/// Plans what one round would do if every finishing clone turned out to be idle.
+pub(crate) fn plan_dry_run(decision: &Arc<Decision>, situation: Situation<'_>) -> Option<Result<Plan, Refusal>> {
+    let plan = |situation: Situation<'_>| match next(decision, situation, &Attempts::default()) {
+        Next::Do(NextOperation { order, .. }) | Next::Blocked(Obstacle::Refused(Some(order), _)) => {
+            Some(situation.plan(&order))
+        }
+        Next::Wait(_) | Next::Blocked(_) | Next::Done => None,
+    };
+    let workers = clones_to_drain(situation.observation, situation.spec);
+    let planned = plan(situation).or_else(|| {
+        let (observation, reports) = report_idle(situation.observation, &workers);
+        let planned = plan(Situation { observation: &observation, ..situation })?;
+        Some(planned.map(|plan| Plan { requests: [reports, plan.requests].concat(), ..plan }))
+    })?;
+    let running: Vec<&Member> = workers.into_iter().filter(|clone| !clone.is_off()).collect();
+    Some(planned.map(|mut plan| {
+        if !running.is_empty() {
+            let names = short_list(&running, |clone| clone.droplet.name.clone());
+            plan.warnings.push(format!("{names} must be idle to be removed. A dry run does not run `clone.drain`"));
+        }
+        plan
+    }))
+}
+
+/// Returns the cluster after the drain command has reported these workers idle, and the requests for that.
+fn report_idle(observation: &Observation, workers: &[&Member]) -> (Observation, Vec<ApiRequest>) {
+    let (mut drained, mut requests) = (observation.clone(), Vec::new());
+    for Member { droplet, .. } in drained.members.iter_mut().filter(|member| workers.contains(&&**member)) {
+        let report = droplet.finishing().map(|asked| OperationTag { at: observation.at, ..asked }.draining());
+        droplet.tags.extend(report);
+        requests.extend(ApiRequest::add_tag("<draining>", droplet.id));
+    }
+    (drained, requests)
+}

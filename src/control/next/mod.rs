@@ -1,0 +1,148 @@
+//! What comes next for a [`Goal`]: [`next`] answers with do, wait, blocked or done. The driver of the commands and the loop of the service
+//! act on that answer, and dry runs, `status` and notifications show it. This module does no I/O and has no clock.
+//!
+//! `autoscale`, `finish`, `request` and `release` have the goals, and `answer` the answers with their words.
+
+mod answer;
+mod autoscale;
+mod finish;
+mod release;
+mod request;
+
+use std::sync::Arc;
+
+pub(crate) use answer::{Delay, Next, NextOperation, Obstacle};
+pub(crate) use autoscale::{decided_change, due_order, outlook, plan_dry_run, release_order};
+pub(crate) use finish::clones_to_drain;
+use jiff::Timestamp;
+pub use request::allows_next;
+
+use crate::control::scaling::{OperationState, Order, Outcome, Plan, PlanOptions, RollingTask};
+use crate::model::cluster::{ClusterSpec, DropletId, Health, Observation, Problem};
+use crate::model::policy::{Decision, Policy, Refusal, ScalingMode};
+use crate::model::release::Deployment;
+
+/// What a command or the service wants to achieve.
+#[derive(Debug, Clone)]
+pub(crate) enum Goal {
+    /// One round of autoscaling.
+    Autoscale(Arc<Decision>),
+    /// An operation that a person has confirmed.
+    Request(Order),
+    /// The end of the operations on these droplets.
+    Finish(Vec<DropletId>),
+    /// The end of everything that was interrupted, as far as one attempt achieves that.
+    Repair,
+    /// The removal of a new clone, whatever its stage. If it is not listed by this time, it does not exist.
+    Discard(DropletId, Timestamp),
+    /// A task on droplets, as soon as no other operation runs.
+    Roll(RollingTask),
+    /// The start of a release, unless it has started.
+    Deploy(Deployment),
+    /// The end of this release, or of any that is running.
+    Release(Option<Deployment>),
+}
+
+/// What is known about a cluster.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Situation<'a> {
+    pub observation: &'a Observation,
+    pub spec: &'a ClusterSpec,
+    /// The policy with the limits that apply now.
+    pub policy: &'a Policy,
+}
+
+/// What has been done for a goal so far.
+#[derive(Debug, Default)]
+pub(crate) struct Attempts {
+    pub operations: Vec<OperationState>,
+    /// Whether the drain commands have had their time to answer.
+    pub has_asked_workers: bool,
+}
+
+impl Attempts {
+    /// For those who do not wait for the drain commands.
+    pub const WHILE_DRAINING: Self = Self { operations: Vec::new(), has_asked_workers: true };
+}
+
+/// Returns what comes next for a goal.
+pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -> Next {
+    match goal {
+        Goal::Autoscale(decision) => autoscale::next(decision, situation, attempts),
+        Goal::Request(order) => request::next(order, situation, attempts),
+        Goal::Finish(droplets) => finish::next(droplets, situation),
+        Goal::Repair => finish::repair(situation, attempts),
+        Goal::Discard(clone, expected_until) => request::discard(*clone, *expected_until, situation, attempts),
+        Goal::Roll(task) => request::roll(task, situation),
+        Goal::Deploy(deployment) => release::start(deployment, situation),
+        Goal::Release(deployment) => release::next(deployment.as_ref(), situation),
+    }
+}
+
+impl Goal {
+    /// Returns true if nothing more is tried after this operation, whatever the cluster looks like then.
+    pub fn is_ended_by(&self, order: &Order, operation: &OperationState) -> bool {
+        let (is_done, is_refused) = match operation.outcome {
+            Some(Outcome::Done(_)) => (true, false),
+            Some(Outcome::Refused(_)) => (false, true),
+            Some(Outcome::Failed(_)) | None => (false, false),
+        };
+        match self {
+            Self::Autoscale(_) => true,
+            Self::Request(requested) => order == requested || !allows_next(operation),
+            Self::Finish(_) => !is_done && !is_refused,
+            Self::Roll(_) if is_done => !order.kind().is_recovery(),
+            Self::Roll(_) => !operation.was_refused_at_start(),
+            Self::Deploy(_) => !is_refused,
+            Self::Repair | Self::Discard(..) | Self::Release(_) => false,
+        }
+    }
+
+    /// Returns true if this answer ends it. A round of autoscaling only waits for the drain commands, and leaves the rest to the next one.
+    pub fn is_ended_at(&self, answer: &Next) -> bool {
+        match answer {
+            Next::Done => true,
+            Next::Do(_) | Next::Wait(Delay::DrainCommand(_)) | Next::Blocked(Obstacle::Refused(Some(_), _)) => false,
+            Next::Wait(_) | Next::Blocked(_) => matches!(self, Self::Autoscale(_)),
+        }
+    }
+
+    /// Returns true if the drain command runs for finishing workers beside whatever comes next.
+    pub fn asks_workers(&self, situation: Situation<'_>, attempts: &Attempts) -> bool {
+        match self {
+            Self::Autoscale(_) => situation.policy.mode != ScalingMode::Advise && !attempts.has_asked_workers,
+            Self::Finish(_) | Self::Discard(..) | Self::Release(_) => true,
+            Self::Request(_) | Self::Repair | Self::Roll(_) | Self::Deploy(_) => false,
+        }
+    }
+}
+
+impl Situation<'_> {
+    /// Plans an operation as it will plan itself.
+    pub fn plan(self, order: &Order) -> Result<Plan, Refusal> {
+        let options = PlanOptions { own: None, force: order.is_requested() };
+        order.intent.plan(self.observation, self.spec, self.policy, options)
+    }
+
+    /// Runs an operation next, unless it would be refused.
+    fn attempt(self, order: Order) -> Next {
+        match self.plan(&order) {
+            Ok(_) => Next::Do(order.into()),
+            Err(refusal) => Next::Blocked(Obstacle::Refused(Some(order), refusal)),
+        }
+    }
+
+    /// Waits while a worker has no result of its check. Nothing is removed or judged until then.
+    fn wait_for_checks(self) -> Option<Next> {
+        let Observation { members, problems, .. } = self.observation;
+        let cannot_run = problems.iter().any(|problem| matches!(problem, Problem::CheckCannotRun { .. }));
+        let unchecked = members.iter().filter(|member| member.is_in_rotation() && member.health == Health::Unknown);
+        let unchecked: Vec<DropletId> = unchecked.map(|member| member.droplet.id).collect();
+        let will_arrive = self.spec.has_own_checks() && !cannot_run && !unchecked.is_empty();
+        will_arrive.then_some(Next::Wait(Delay::HealthChecks(unchecked)))
+    }
+
+    fn wait_for_lock(self) -> Option<Next> {
+        self.observation.lock().map(|lock| Next::Wait(Delay::Lock(Refusal::in_flight(lock, self.observation.at))))
+    }
+}

@@ -1,0 +1,55 @@
+//! Starts a release and follows it. `release::next_step` decides, and this turns its steps into operations.
+
+use super::finish::recovery;
+use super::{Delay, Next, NextOperation, Obstacle, Situation};
+use crate::control::scaling::{Change, Order};
+use crate::model::cluster::{Observation, Verdict};
+use crate::model::release::{Deployment, NextStep, ReleaseStart, Rollout, StepAction, next_step};
+
+pub(super) fn start(deployment: &Deployment, situation: Situation<'_>) -> Next {
+    match deployment.check(situation.observation, situation.spec, situation.policy) {
+        Ok(ReleaseStart::Write(_)) => {
+            let order = Order::requested(Change::Deploy(deployment.clone()));
+            situation.wait_for_lock().unwrap_or(Next::Do(order.into()))
+        }
+        Ok(_) => Next::Done,
+        Err(refusal) => Next::Blocked(refusal.into()),
+    }
+}
+
+pub(super) fn next(wanted: Option<&Deployment>, situation: Situation<'_>) -> Next {
+    let Situation { observation, spec, policy } = situation;
+    let running = || Rollout::running(observation, spec, policy);
+    if wanted.is_some_and(|wanted| running().is_some_and(|running| !wanted.is_part_of(&running))) {
+        return Next::Done;
+    }
+    match next_step(observation, spec, policy, None) {
+        NextStep::Do(step) => situation.wait_for_checks().unwrap_or_else(|| {
+            Next::Do(NextOperation {
+                order: order_for(&step, observation),
+                announcement: is_announced(&step).then(|| NextStep::Do(step.clone()).describe(observation, spec)),
+                step: Some(step),
+            })
+        }),
+        NextStep::Wait(waiting) => Next::Wait(Delay::Release(waiting)),
+        NextStep::Blocked(blockage) => Next::Blocked(Obstacle::Release(blockage)),
+        NextStep::Ended => Next::Done,
+    }
+}
+
+fn order_for(step: &StepAction, observation: &Observation) -> Order {
+    let recovery = recovery(observation, None).filter(|_| *step == StepAction::Recover);
+    recovery.unwrap_or_else(|| Order::requested(Change::Replace))
+}
+
+/// Returns false for steps that are quick, so that their result says enough.
+fn is_announced(step: &StepAction) -> bool {
+    !matches!(step, StepAction::Judge(_) | StepAction::Keep(_) | StepAction::Restore | StepAction::Finish)
+}
+
+impl NextOperation {
+    /// Returns true if it makes a new version the one in use.
+    pub fn accepts_version(&self) -> bool {
+        matches!(&self.step, Some(StepAction::Judge(verdict)) if !matches!(verdict, Verdict::Fails(_)))
+    }
+}

@@ -1,0 +1,57 @@
+//! Runs operations that a person has asked for. What was interrupted is finished first.
+
+use jiff::Timestamp;
+
+use super::finish::{self, recover_first};
+use super::{Attempts, Delay, Next, NextOperation, Situation};
+use crate::control::scaling::{Change, OperationKind, OperationState, Order, Outcome, RollingTask, Selection};
+use crate::model::cluster::DropletId;
+
+/// After this many operations, a clone that is to be discarded is left to a person.
+const MAX_DISCARD_OPERATIONS: usize = 5;
+
+/// Returns true if a requested operation may start after this recovery. If the recovery was refused, another controller was
+/// faster, or the next operation is refused for the same reason.
+pub fn allows_next(recovery: &OperationState) -> bool {
+    recovery.was_refused_at_start() || recovery.outcome.as_ref().is_some_and(Outcome::is_done)
+}
+
+pub(super) fn next(order: &Order, situation: Situation<'_>, attempts: &Attempts) -> Next {
+    // Other limits and another version are the way out of a recovery that keeps failing.
+    let is_way_out = [OperationKind::LIMIT, OperationKind::DEPLOY].contains(&order.kind());
+    let comes_first = attempts.operations.is_empty() && !is_way_out && !order.kind().is_recovery();
+    let recovery = recover_first(situation.observation).filter(|_| comes_first);
+    recovery.unwrap_or_else(|| Next::Do(order.clone().into()))
+}
+
+pub(super) fn roll(task: &RollingTask, situation: Situation<'_>) -> Next {
+    let (observation, mut task) = (situation.observation, task.clone());
+    // Scaling may have removed some.
+    task.droplets.retain(|id| observation.member(*id).is_some());
+    if task.droplets.is_empty() {
+        return Next::Done;
+    }
+    let order = finish::recovery(observation, None).unwrap_or_else(|| Order::requested(Change::Roll(task)));
+    situation.wait_for_lock().unwrap_or_else(|| match situation.plan(&order) {
+        Ok(plan) => Next::Do(NextOperation { announcement: Some(plan.text), ..order.into() }),
+        Err(refusal) => Next::Blocked(refusal.into()),
+    })
+}
+
+pub(super) fn discard(id: DropletId, expected_until: Timestamp, situation: Situation<'_>, attempts: &Attempts) -> Next {
+    let observation = situation.observation;
+    if attempts.operations.len() >= MAX_DISCARD_OPERATIONS {
+        return Next::Done;
+    }
+    if observation.member(id).is_none() {
+        let may_appear = attempts.operations.is_empty() && observation.at < expected_until;
+        return if may_appear { Next::Wait(Delay::Creation(vec![id])) } else { Next::Done };
+    }
+    match finish::next(&[id], situation) {
+        Next::Done => {
+            let removal = Order::requested(Change::Down(Selection::Droplets(vec![id])));
+            situation.wait_for_lock().or_else(|| recover_first(observation)).unwrap_or(Next::Do(removal.into()))
+        }
+        unfinished => unfinished,
+    }
+}

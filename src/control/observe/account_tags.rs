@@ -1,0 +1,82 @@
+//! The account's tags that no droplet has: the history of releases, and what the base droplet has lost. They are read when the state on
+//! the base droplet changes, and otherwise rarely.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tokio::time::timeout;
+
+use super::resolve::CACHE_DURATION;
+use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
+use crate::model::cluster::{ClusterSpec, Droplet, Sign, Tag, elapsed};
+
+const TIMEOUT: Duration = Duration::from_secs(4);
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone, Default)]
+pub struct AccountTags {
+    tried_at: Option<Timestamp>,
+    is_known: bool,
+    /// The state on the droplets at that time.
+    attached: BTreeSet<String>,
+    /// All state in the account, with whether a droplet has it.
+    all: Arc<BTreeMap<String, bool>>,
+}
+
+impl AccountTags {
+    pub fn is_due(&self, now: Timestamp) -> bool {
+        self.tried_at.is_none_or(|at| elapsed(at, now) >= if self.is_known { CACHE_DURATION } else { RETRY_INTERVAL })
+    }
+
+    pub fn expire(&mut self) {
+        self.tried_at = None;
+    }
+
+    pub fn is_known(&self) -> bool {
+        self.is_known
+    }
+
+    /// Reads them unless that would delay a refresh. They are unknown after a failure.
+    pub async fn try_read(&mut self, cloud: &ConsistentCloud, spec: &ClusterSpec) {
+        let result = timeout(TIMEOUT + cloud.longest_wait(), self.read(cloud, spec)).await;
+        if !self.is_known {
+            tracing::debug!(?result, "cannot list the account's tags");
+        }
+    }
+
+    pub async fn read(&mut self, cloud: &dyn DynCloud, spec: &ClusterSpec) -> Result<(), CloudError> {
+        (self.tried_at, self.is_known) = (Some(cloud.clock().now()), false);
+        let state = cloud.tags().await?.into_iter().filter(|tag| is_state(&tag.name, spec));
+        self.all = Arc::new(state.map(|tag| (tag.name, tag.droplets > 0)).collect());
+        self.is_known = true;
+        Ok(())
+    }
+
+    /// Remembers the state on these droplets. Returns true if it has changed.
+    pub fn compare(&mut self, droplets: &[Droplet], spec: &ClusterSpec) -> bool {
+        let tags = droplets.iter().flat_map(|droplet| &droplet.tags).filter(|tag| is_state(tag, spec));
+        std::mem::replace(&mut self.attached, tags.cloned().collect()) != self.attached
+    }
+
+    /// The tags among which the records of earlier releases are. Those don't change, so the last list stands in for one that failed.
+    pub fn history(&self) -> Vec<String> {
+        if self.is_known { self.unused() } else { self.all.keys().cloned().collect() }
+    }
+
+    /// The tags that no droplet has. Empty if they could not be read.
+    pub fn unused(&self) -> Vec<String> {
+        let unused = self.all.iter().filter(|(_, is_used)| self.is_known && !**is_used).map(|(tag, _)| tag);
+        unused.filter(|tag| !self.attached.contains(*tag)).cloned().collect()
+    }
+
+    /// Returns true if the list is older than the droplets, so that it must not be cached.
+    pub fn is_outdated(&self) -> bool {
+        self.is_known && self.attached.iter().any(|tag| !self.all.contains_key(tag))
+    }
+}
+
+fn is_state(tag: &str, spec: &ClusterSpec) -> bool {
+    Tag::of(&spec.clone_prefix, tag).is_some_and(|tag| tag.kind.shows(Sign::Lasting))
+}

@@ -1,0 +1,168 @@
+//! Reads the load balancer's health checks. The API does not document the label that names the droplet. It has been
+//! `server="node-<id>"`, but any label counts whose values are ids, names or addresses of droplets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::io::cloud::{CloudError, DynCloud, Window};
+use crate::model::cluster::{
+    Droplet, DropletId, Health, LabelledSeries, LoadBalancerId, LoadBalancerSeries, Observation, Sample, Series,
+    elapsed,
+};
+
+/// Older results are ignored.
+const MAX_AGE_STEPS: u32 = 3;
+
+/// How long an error that may pass is waited for, where giving up would end a release or a rolling command.
+pub(crate) const OUTAGE_PATIENCE: Duration = Duration::from_secs(300);
+
+/// The result of a droplet's health check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Checked {
+    /// The newest result.
+    pub health: Health,
+    pub at: Timestamp,
+    /// The start of the current failure; `None` if it does not fail.
+    pub failing_since: Option<Timestamp>,
+}
+
+/// Results of health checks, including those of droplets that are deleted by now.
+#[derive(Debug, Clone, Default)]
+pub struct HealthChecks {
+    /// By the label's value: 1 when all checks of the droplet passed, otherwise 0.
+    results: BTreeMap<String, Series>,
+}
+
+impl HealthChecks {
+    /// Adds a response of the API. Returns false if it has results, but none of them belongs to one of these droplets.
+    pub fn add(&mut self, response: &[LabelledSeries], droplets: &[&Droplet]) -> bool {
+        let names: BTreeSet<String> = droplets.iter().flat_map(|droplet| names(droplet)).collect();
+        let mut labels = response.iter().flat_map(|series| &series.labels);
+        let Some((label, _)) = labels.find(|(_, value)| names.contains(*value)) else { return response.is_empty() };
+        // There is one series per forwarding rule. A droplet that fails any of them is unhealthy.
+        let mut results: BTreeMap<&String, BTreeMap<Timestamp, f64>> = BTreeMap::new();
+        for series in response {
+            let Some(name) = series.labels.get(label) else { continue };
+            let result = results.entry(name).or_default();
+            for sample in &series.samples {
+                result.entry(sample.at).and_modify(|known| *known = known.min(sample.value)).or_insert(sample.value);
+            }
+        }
+        for (name, result) in results {
+            let samples = result.into_iter().map(|(at, value)| Sample { at, value });
+            self.results.entry(name.clone()).or_default().merge(samples);
+        }
+        true
+    }
+
+    /// Records which droplets serve in the current step, where no load balancer does. The past load needs their number.
+    pub fn record(&mut self, observation: &Observation, step: Duration) {
+        let (now_s, step_s) = (observation.at.as_second(), step.as_secs().cast_signed().max(1));
+        let Ok(at) = Timestamp::from_second(now_s - now_s.rem_euclid(step_s)) else { return };
+        for member in &observation.members {
+            let results = self.results.entry(member.droplet.id.to_string()).or_default();
+            if results.at(at).is_none() {
+                results.merge([Sample { at, value: f64::from(u8::from(member.serves())) }]);
+            }
+        }
+    }
+
+    pub fn results(&self, droplet: &Droplet) -> Option<&Series> {
+        names(droplet).find_map(|name| self.results.get(&name))
+    }
+
+    /// Returns the newest result for each droplet. Those without a recent result are missing.
+    pub fn latest(&self, droplets: &[&Droplet], now: Timestamp, step: Duration) -> BTreeMap<DropletId, Checked> {
+        let latest = |droplet: &&Droplet| {
+            let samples = self.results(droplet)?.samples();
+            let at = samples.last().filter(|newest| elapsed(newest.at, now) <= step * MAX_AGE_STEPS)?.at;
+            let failing_since = samples.iter().rev().take_while(|s| s.value <= 0.0).last().map(|s| s.at);
+            let health = if failing_since.is_some() { Health::Unhealthy } else { Health::Healthy };
+            Some((droplet.id, Checked { health, at, failing_since }))
+        };
+        droplets.iter().filter_map(latest).collect()
+    }
+
+    /// Returns the number of healthy droplets at each time.
+    pub fn count_healthy(&self) -> BTreeMap<Timestamp, usize> {
+        let mut counts = BTreeMap::new();
+        for sample in self.results.values().flat_map(Series::samples) {
+            *counts.entry(sample.at).or_default() += usize::from(sample.value > 0.0);
+        }
+        counts
+    }
+
+    /// Removes old results.
+    pub fn forget_before(&mut self, from: Timestamp) {
+        self.results.values_mut().for_each(|results| results.forget_before(from));
+        self.results.retain(|_, results| !results.is_empty());
+    }
+}
+
+/// Returns the values that a label can have for this droplet.
+fn names(droplet: &Droplet) -> impl Iterator<Item = String> {
+    let addresses = droplet.addresses.iter().map(|address| address.ip.clone());
+    [format!("node-{}", droplet.id), droplet.id.to_string(), droplet.name.clone()].into_iter().chain(addresses)
+}
+
+/// Fetches the health of these droplets at the time of the call: the request may be held back for longer than results stay recent.
+/// Droplets without a recent result are missing.
+pub async fn fetch(
+    cloud: &dyn DynCloud,
+    id: &LoadBalancerId,
+    droplets: &[&Droplet],
+    step: Duration,
+) -> Result<BTreeMap<DropletId, Checked>, CloudError> {
+    let called_at = cloud.clock().now();
+    Ok(latest(&request(cloud, id, step).await?, droplets, called_at, step))
+}
+
+/// Fetches the recent results of all droplets.
+pub async fn request(
+    cloud: &dyn DynCloud,
+    id: &LoadBalancerId,
+    step: Duration,
+) -> Result<Vec<LabelledSeries>, CloudError> {
+    let now = cloud.clock().now();
+    let window = Window { start: now.checked_sub(step * MAX_AGE_STEPS).unwrap_or(now), end: now };
+    cloud.load_balancer_series(id, LoadBalancerSeries::HealthChecks, window).await
+}
+
+/// Finds the health of these droplets in a response.
+pub fn latest(
+    response: &[LabelledSeries],
+    droplets: &[&Droplet],
+    now: Timestamp,
+    step: Duration,
+) -> BTreeMap<DropletId, Checked> {
+    let mut checks = HealthChecks::default();
+    checks.add(response, droplets);
+    checks.latest(droplets, now, step)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn droplets_are_found_by_any_label_that_names_them() {
+        let droplet = Droplet::example(3_164_444, "web001");
+        let at = Timestamp::from_second(1_780_000_000).unwrap();
+        for (label, value, is_found) in [
+            ("server", "node-3164444", true),
+            ("droplet_id", "3164444", true),
+            ("name", "web001", true),
+            ("server", "node-3164445", false),
+        ] {
+            let labels = [("lb_id", "4de7ac8b"), (label, value)].map(|(key, value)| (key.to_owned(), value.to_owned()));
+            let series = LabelledSeries { labels: labels.into(), samples: vec![Sample { at, value: 100.0 }] };
+            let mut checks = HealthChecks::default();
+            assert_eq!(checks.add(&[series], &[&droplet]), is_found, "{label}={value}");
+            let health = checks.latest(&[&droplet], at, Duration::from_secs(120));
+            assert_eq!(health.get(&droplet.id).map(|checked| checked.health), is_found.then_some(Health::Healthy));
+        }
+        assert!(HealthChecks::default().add(&[], &[&droplet]), "without requests there are no results");
+    }
+}

@@ -1,0 +1,110 @@
+//! The requests for one metric of a droplet or load balancer.
+
+use std::cmp::Reverse;
+
+use futures::future;
+
+use crate::io::cloud::{CloudError, DynCloud, Window};
+use crate::model::cluster::{
+    DropletId, DropletSeries, LabelledSeries, LoadBalancerId, LoadBalancerSeries, Metric, Observation,
+};
+
+/// A request for metrics.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Job {
+    /// The series of a droplet from which these metrics are calculated.
+    Droplet {
+        id: DropletId,
+        metrics: Vec<Metric>,
+        series: &'static [DropletSeries],
+        window: Window,
+        span: Span,
+    },
+    LoadBalancer {
+        id: LoadBalancerId,
+        metric: Metric,
+        series: LoadBalancerSeries,
+        window: Window,
+        span: Span,
+    },
+    Health {
+        id: LoadBalancerId,
+        window: Window,
+        span: Span,
+        serving: Vec<DropletId>,
+    },
+}
+
+/// The part of a series to fetch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Span {
+    /// Fine samples, fetched repeatedly.
+    Recent,
+    /// Older, coarser samples, fetched once.
+    Past,
+    /// One window of the requests of the last two weeks, for the forecast. All machines use the same windows.
+    Window(Reverse<i64>),
+}
+
+impl Span {
+    /// The spans of each series, the most important first.
+    pub const ALL: [Self; 2] = [Self::Recent, Self::Past];
+}
+
+#[derive(Debug, Default)]
+pub struct Fetched {
+    droplet: Vec<(DropletSeries, Vec<LabelledSeries>)>,
+    balancer: Vec<LabelledSeries>,
+}
+
+impl Fetched {
+    /// Returns a series of a droplet, or nothing if it was not fetched.
+    pub fn droplet(&self, kind: DropletSeries) -> &[LabelledSeries] {
+        self.droplet.iter().find(|(k, _)| *k == kind).map(|(_, s)| s.as_slice()).unwrap_or_default()
+    }
+
+    /// Returns the series of the load balancer.
+    pub fn balancer(&self) -> &[LabelledSeries] {
+        &self.balancer
+    }
+}
+
+/// Makes the requests of a job. It fails if one of them fails: half a sum is not a sum.
+pub async fn fetch(cloud: &dyn DynCloud, job: &Job) -> Result<Fetched, CloudError> {
+    let (id, series, window) = match job {
+        Job::Droplet { id, series, window, .. } => {
+            let parts =
+                series.iter().map(|kind| async move { Ok((*kind, cloud.droplet_series(*id, *kind, *window).await?)) });
+            return Ok(Fetched { droplet: future::try_join_all(parts).await?, ..Fetched::default() });
+        }
+        Job::LoadBalancer { id, series, window, .. } => (id, *series, *window),
+        Job::Health { id, window, .. } => (id, LoadBalancerSeries::HealthChecks, *window),
+    };
+    Ok(Fetched { balancer: cloud.load_balancer_series(id, series, window).await?, ..Fetched::default() })
+}
+
+impl Job {
+    /// Names the droplet or load balancer that is read.
+    pub fn source(&self, observation: &Observation) -> String {
+        match self {
+            Self::Droplet { id, .. } => {
+                observation.droplet(*id).map_or_else(|| format!("droplet {id}"), |droplet| droplet.name.clone())
+            }
+            Self::LoadBalancer { .. } | Self::Health { .. } => "the load balancer".to_owned(),
+        }
+    }
+
+    /// Returns the part of the series.
+    pub fn span(&self) -> Span {
+        match self {
+            Self::Droplet { span, .. } | Self::LoadBalancer { span, .. } | Self::Health { span, .. } => *span,
+        }
+    }
+
+    pub fn requests(&self) -> f64 {
+        match self {
+            Self::Droplet { series, .. } => series.len() as f64,
+            _ => 1.0,
+        }
+    }
+}

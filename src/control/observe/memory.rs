@@ -1,0 +1,51 @@
+//! The total memory that droplets report. It is a few percent less than their size has, and the same for all droplets of a
+//! size, so one of them is asked once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::job::{Fetched, Job};
+use crate::model::cluster::{DropletId, DropletSeries, Observation, Size};
+
+const MIB: f64 = 1_048_576.0;
+
+/// The reported memory in MiB by size.
+#[derive(Debug, Default)]
+pub struct MemoryTotals {
+    by_size: BTreeMap<String, u64>,
+    /// The droplets that were asked. Some have no agent and never answer.
+    asked: BTreeSet<DropletId>,
+}
+
+impl MemoryTotals {
+    /// Lets one job for each unknown size read the total memory, too.
+    pub fn request(&mut self, jobs: &mut [Job], observation: &Observation) {
+        let mut sizes = BTreeSet::new();
+        for job in jobs {
+            if let Job::Droplet { id, series, .. } = job
+                && *series == [DropletSeries::MemoryAvailable]
+                && let Some(droplet) = observation.droplet(*id)
+                && !self.by_size.contains_key(&droplet.size.slug)
+                && !self.asked.contains(id)
+                && sizes.insert(&droplet.size.slug)
+            {
+                self.asked.insert(*id);
+                *series = &[DropletSeries::MemoryAvailable, DropletSeries::MemoryTotal];
+            }
+        }
+    }
+
+    /// Stores the response of a droplet of this size.
+    pub fn add(&mut self, size: &Size, response: &Fetched) {
+        let series = response.droplet(DropletSeries::MemoryTotal).first();
+        if let Some(total) = series.and_then(|series| series.samples.last()).filter(|total| total.value > 0.0) {
+            #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a positive number of MiB")]
+            self.by_size.insert(size.slug.clone(), (total.value / MIB) as u64);
+        }
+    }
+
+    /// Returns a size with the memory that its droplets report.
+    pub fn reported(&self, size: &Size) -> Size {
+        let memory_mib = self.by_size.get(&size.slug).copied().unwrap_or(size.memory_mib);
+        Size { memory_mib, ..size.clone() }
+    }
+}

@@ -1,0 +1,231 @@
+//! Reads a cluster with as few requests as possible. Droplets and load balancer are read at each refresh, metrics only when
+//! the API can have new samples, and names are looked up rarely. Independent requests run in parallel.
+//!
+//! `read` gets the resources, and `measure` their metrics.
+//! `schedule` decides which metrics are due, and `sampling` for which droplets. `job` fetches them, `convert` turns the API's
+//! series into metrics, and `samples` keeps them. `health` reads the health checks, `load` calculates the past load.
+//! `own` reads the metrics of other sources, and `own_check` the health of droplets without a load balancer.
+//! `resolve` finds the resources that the configuration names, and `budget` limits how often detail pages are updated.
+//!
+//! `account` lists a whole account, `watched` reads the metrics of its groups, and `allowance` limits the requests of both.
+
+mod account;
+mod account_tags;
+mod allowance;
+mod assemble;
+mod budget;
+mod convert;
+mod creation;
+pub(crate) mod health;
+mod job;
+mod load;
+mod measure;
+mod memory;
+mod other_droplets;
+mod own;
+mod own_check;
+mod past;
+mod preparation;
+mod read;
+mod resolve;
+mod samples;
+mod sampling;
+mod schedule;
+mod trial;
+mod watched;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub(crate) use account::{Gap, listing_requests, read_account};
+use account_tags::AccountTags;
+pub(crate) use allowance::Allowance;
+pub use budget::{detail_interval, steps_per_reading};
+use creation::CreationTime;
+use futures::future::BoxFuture;
+use health::Checked;
+use jiff::Timestamp;
+use memory::MemoryTotals;
+use own_check::OwnChecks;
+pub(crate) use past::read_traffic;
+pub use past::{Capacity, PastTraffic};
+use resolve::NameCache;
+pub use resolve::find_image;
+pub use samples::Samples;
+use schedule::FetchSchedule;
+use trial::TrialReader;
+pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
+
+pub use crate::compat::{Observer, read_past_traffic};
+use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
+use crate::model::cluster::{ClusterSpec, DropletId, Metric, Observation, Series};
+
+/// Requests for metrics that run in parallel. With fewer, the first refresh of a cluster would take many round trips.
+const PARALLEL_REQUESTS: usize = 48;
+
+#[derive(Debug, Clone, Default)]
+pub struct MetricSelection {
+    /// Metrics that decisions depend on.
+    pub essential: Vec<Metric>,
+    /// Metrics that are only displayed. They are fetched as far as the request budget allows.
+    pub shown: Vec<Metric>,
+    /// How much history is fetched and kept.
+    pub range: Duration,
+    /// How much history of the health checks is fetched.
+    pub health_range: Duration,
+    /// Whether to read the requests of the last two weeks.
+    pub has_forecast: bool,
+}
+
+/// Reads one cluster repeatedly.
+pub(crate) struct ClusterObserver {
+    cloud: Arc<ConsistentCloud>,
+    spec: Arc<ClusterSpec>,
+    selection: MetricSelection,
+    names: NameCache,
+    tags: AccountTags,
+    base: Option<DropletId>,
+    /// Whether the list of droplets may take several requests. At first that is unknown.
+    is_large: bool,
+    next_legacy_search: Option<Timestamp>,
+    /// When the droplets outside the cluster were counted, and their number if that worked.
+    other_droplets: Option<(Timestamp, Option<usize>)>,
+    creation_time: CreationTime,
+    schedule: FetchSchedule,
+    samples: Samples,
+    /// The requests per second of the last two weeks, for the forecast.
+    requests: Arc<Series>,
+    memory: MemoryTotals,
+    health: BTreeMap<DropletId, Checked>,
+    own_checks: OwnChecks,
+    missing_preparation_tag: Option<String>,
+    /// Whether the last health checks named none of the droplets.
+    is_health_unknown: bool,
+    trial: TrialReader,
+    own: Vec<own::OwnReader>,
+}
+
+impl ClusterObserver {
+    pub fn new(cloud: Arc<dyn DynCloud>, spec: Arc<ClusterSpec>, selection: MetricSelection) -> Self {
+        Self {
+            cloud: Arc::new(ConsistentCloud::new(cloud, &spec.timing)),
+            spec,
+            schedule: FetchSchedule::default(),
+            samples: Samples::default(),
+            requests: Arc::default(),
+            memory: MemoryTotals::default(),
+            names: NameCache::default(),
+            tags: AccountTags::default(),
+            base: None,
+            is_large: true,
+            next_legacy_search: None,
+            other_droplets: None,
+            creation_time: CreationTime::default(),
+            health: BTreeMap::new(),
+            own_checks: OwnChecks::default(),
+            missing_preparation_tag: None,
+            is_health_unknown: false,
+            own: Vec::new(),
+            trial: TrialReader::default(),
+            selection,
+        }
+    }
+
+    /// Returns an observer for an operation. It shares the cached names and health.
+    #[must_use]
+    pub fn fork(&self) -> Self {
+        Self {
+            cloud: Arc::clone(&self.cloud),
+            spec: Arc::clone(&self.spec),
+            schedule: FetchSchedule::default(),
+            samples: Samples::default(),
+            names: self.names.fork(),
+            tags: self.tags.clone(),
+            base: self.base,
+            requests: Arc::default(),
+            memory: MemoryTotals::default(),
+            is_large: self.is_large,
+            next_legacy_search: self.next_legacy_search,
+            other_droplets: None,
+            creation_time: self.creation_time,
+            health: self.health.clone(),
+            own_checks: self.own_checks.fork(),
+            missing_preparation_tag: None,
+            is_health_unknown: false,
+            own: Vec::new(),
+            trial: self.trial.clone(),
+            selection: MetricSelection::default(),
+        }
+    }
+
+    /// Starts with these requests, which an earlier observer has read.
+    #[must_use]
+    pub fn with_requests(mut self, requests: Series) -> Self {
+        self.schedule.set_known_requests(requests.samples().first().zip(requests.last()).map(|(a, b)| (a.at, b.at)));
+        Self { requests: Arc::new(requests), ..self }
+    }
+
+    /// The same observer with another handle to the account.
+    #[must_use]
+    pub fn with_cloud(self, cloud: Arc<dyn DynCloud>) -> Self {
+        Self { cloud: Arc::new(self.cloud.with_client(cloud)), ..self }
+    }
+
+    /// The same observer, whose reads show the writes of this handle.
+    pub(crate) fn with_writes_of(self, cloud: Arc<ConsistentCloud>) -> Self {
+        Self { cloud, ..self }
+    }
+
+    /// The handle for writes that this observer and its forks have to show.
+    pub(crate) fn cloud(&self) -> &Arc<ConsistentCloud> {
+        &self.cloud
+    }
+
+    /// The history that has been fetched.
+    pub fn samples(&self) -> &Samples {
+        &self.samples
+    }
+
+    /// Changes how much history is fetched and kept, from the next refresh on.
+    pub fn set_range(&mut self, range: Duration) {
+        if range > self.selection.range {
+            self.schedule.widen(self.selection.range, &self.spec.timing);
+        }
+        self.selection.range = range;
+        // The number of serving droplets is displayed over the same time.
+        self.selection.health_range = self.selection.health_range.max(range);
+    }
+
+    /// How much history is kept.
+    pub fn range(&self) -> Duration {
+        self.selection.range
+    }
+
+    /// Changes which metrics are fetched only for display, from the next refresh on.
+    pub fn set_shown(&mut self, shown: Vec<Metric>) {
+        self.selection.shown = shown;
+    }
+
+    /// Looks up load balancer and snapshot by name again at the next refresh.
+    pub fn clear_name_cache(&mut self) {
+        self.names = NameCache::default();
+        self.tags.expire();
+    }
+
+    /// Reads everything, including metrics that can have new samples.
+    pub fn observe(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
+        Box::pin(async move {
+            let mut observation = self.read().await?;
+            Box::pin(self.run_own_checks(&mut observation)).await;
+            // The checks can take long, and the decision needs current values.
+            Box::pin(self.read_own_metrics(observation.at)).await;
+            self.measure(observation).await
+        })
+    }
+
+    /// The base droplet of the last refresh.
+    pub(crate) fn base(&self) -> Option<DropletId> {
+        self.base
+    }
+}

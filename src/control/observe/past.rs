@@ -1,0 +1,175 @@
+//! Reads the traffic of past days for a backtest. The load balancer's series describe the whole cluster, so that the number of
+//! requests does not depend on its size.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::stream::{self, StreamExt, TryStreamExt};
+use jiff::Timestamp;
+
+use super::health::HealthChecks;
+use super::job::{Job, Span, fetch};
+use super::schedule::FINE_STEPS;
+use super::{PARALLEL_REQUESTS, convert};
+use crate::io::cloud::{CloudError, DynCloud, Window};
+use crate::model::cluster::{
+    ClusterSpec, Droplet, LoadBalancerId, LoadBalancerSeries, Metric, Observation, Sample, Series, Source,
+};
+use crate::util::sort::Sort;
+
+/// The most requests for one series. For three weeks, the API then returns every sample.
+const MAX_WINDOWS: u32 = 38;
+
+/// The number of droplets whose CPU usage is read.
+const MEASURED_DROPLETS: usize = 5;
+
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct PastTraffic {
+    /// Requests per second at the load balancer.
+    pub requests: Series,
+    /// The number of healthy droplets behind the load balancer.
+    pub healthy: Series,
+    /// What a droplet can handle, if that can be measured.
+    pub capacity: Option<Capacity>,
+}
+
+/// What a droplet can handle.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Capacity {
+    /// The requests per second that keep it fully busy.
+    pub requests: f64,
+    /// The CPU usage in percent at which this was measured. Below 100 it is extrapolated.
+    pub measured_at: f64,
+}
+
+/// Reads the traffic of this much time before an observation.
+pub async fn read_traffic(
+    cloud: &dyn DynCloud,
+    observation: &Observation,
+    spec: &ClusterSpec,
+    range: Duration,
+) -> Result<PastTraffic, CloudError> {
+    let balancer = &observation.require_load_balancer(spec).map(|balancer| balancer.id.clone());
+    let Ok(balancer) = balancer else { return Ok(PastTraffic::default()) };
+    let windows = windows(observation.at, range, spec.timing.metrics_step);
+    let (Some(first), Some(last)) = (windows.first(), windows.last()) else { return Ok(PastTraffic::default()) };
+    let jobs: Vec<Job> = windows.iter().map(|window| requests_job(balancer, *window)).collect();
+    let responses = stream::iter(jobs).map(|job| async move { fetch(cloud, &job).await });
+    let responses: Vec<_> = responses.buffered(PARALLEL_REQUESTS).try_collect().await?;
+    let samples = responses.iter().flat_map(|response| convert::load_balancer(Metric::Requests, response));
+    let requests = Series::new(samples);
+
+    // The number of droplets rarely changes, so that a few old samples are enough. The newest ones are needed to compare
+    // requests and CPU usage.
+    let droplets: Vec<&Droplet> = observation.members.iter().map(|member| &member.droplet).collect();
+    let mut checks = HealthChecks::default();
+    for window in [Window { end: last.end, ..*first }, *last] {
+        let job = Job::Health { id: balancer.clone(), window, serving: Vec::new(), span: Span::Past };
+        checks.add(fetch(cloud, &job).await?.balancer(), &droplets);
+    }
+    let healthy = checks.count_healthy();
+    let cpu = read_cpu(cloud, observation, *last).await?;
+    let capacity = estimate_capacity(&requests, &cpu, |at| count_serving(observation, &healthy, at));
+    let healthy = healthy.into_iter().map(|(at, count)| Sample { at, value: count as f64 });
+    Ok(PastTraffic { requests, healthy: Series::new(healthy), capacity })
+}
+
+/// Splits a range into equal windows. They are short enough that the API returns every sample, unless that takes too many
+/// requests.
+fn windows(now: Timestamp, range: Duration, step: Duration) -> Vec<Window> {
+    let step_s = i64::try_from(step.as_secs()).unwrap_or(i64::MAX).max(1);
+    let fine_s = step_s * i64::from(FINE_STEPS);
+    let range_s = i64::try_from(range.as_secs()).unwrap_or(i64::MAX);
+    let count = ((range_s + fine_s - 1) / fine_s).clamp(1, MAX_WINDOWS.into());
+    // The API may count its steps from the start of the window.
+    let length = (range_s / count + step_s - 1) / step_s * step_s;
+    let end = now.as_second().div_euclid(step_s) * step_s;
+    let window = |back: i64| {
+        let start = Timestamp::from_second(end - back * length).ok()?;
+        Some(Window { start, end: Timestamp::from_second(end - (back - 1) * length).ok()? })
+    };
+    (1..=count).rev().filter_map(window).collect()
+}
+
+fn requests_job(id: &LoadBalancerId, window: Window) -> Job {
+    let series = LoadBalancerSeries::RequestsPerSecond;
+    Job::LoadBalancer { id: id.clone(), metric: Metric::Requests, series, window, span: Span::Past }
+}
+
+/// Returns the CPU usage of a few serving droplets.
+async fn read_cpu(
+    cloud: &dyn DynCloud,
+    observation: &Observation,
+    window: Window,
+) -> Result<BTreeMap<Timestamp, Vec<f64>>, CloudError> {
+    let Source::Droplet(series) = Metric::Cpu.source() else { return Ok(BTreeMap::new()) };
+    let droplets: Vec<Droplet> =
+        observation.serving().take(MEASURED_DROPLETS).map(|member| member.droplet.clone()).collect();
+    let responses = stream::iter(droplets).map(|droplet| async move {
+        let job = Job::Droplet { id: droplet.id, metrics: vec![Metric::Cpu], series, window, span: Span::Past };
+        Ok::<_, CloudError>(convert::droplet(Metric::Cpu, &fetch(cloud, &job).await?, &droplet.size))
+    });
+    let responses: Vec<Vec<Sample>> = responses.buffered(MEASURED_DROPLETS).try_collect().await?;
+    let mut cpu: BTreeMap<Timestamp, Vec<f64>> = BTreeMap::new();
+    for sample in responses.into_iter().flatten() {
+        cpu.entry(sample.at).or_default().push(sample.value);
+    }
+    Ok(cpu)
+}
+
+/// Returns the number of droplets that served at a time. Without health checks, it is known since the last scaling.
+fn count_serving(observation: &Observation, healthy: &BTreeMap<Timestamp, usize>, at: Timestamp) -> Option<usize> {
+    let is_unchanged = observation.last_scaled_at().is_none_or(|scaled_at| scaled_at < at);
+    healthy.get(&at).copied().or_else(|| is_unchanged.then(|| observation.serving().count()))
+}
+
+/// Estimates what a droplet can handle. Only the busiest quarter of the samples counts: in the others, work that does not come from
+/// requests has too much weight.
+fn estimate_capacity(
+    requests: &Series,
+    cpu: &BTreeMap<Timestamp, Vec<f64>>,
+    serving: impl Fn(Timestamp) -> Option<usize>,
+) -> Option<Capacity> {
+    let per_droplet = |(at, cpu): (&Timestamp, &Vec<f64>)| {
+        let droplets = serving(*at).filter(|count| *count > 0)?;
+        Some((requests.at(*at)? / droplets as f64, cpu.iter().sum::<f64>() / cpu.len() as f64))
+    };
+    let mut samples: Vec<(f64, f64)> = cpu.iter().filter_map(per_droplet).collect();
+    samples.stable_sort_by(|(a, _), (b, _)| b.total_cmp(a));
+    samples.truncate(samples.len().div_ceil(4));
+    let total_requests: f64 = samples.iter().map(|(requests, _)| requests).sum();
+    let total_cpu: f64 = samples.iter().map(|(_, cpu)| cpu).sum();
+    (total_requests > 0.0 && total_cpu > 0.0).then(|| Capacity {
+        requests: total_requests / total_cpu * 100.0,
+        measured_at: total_cpu / samples.len() as f64,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_week_is_read_in_13_windows_without_gaps() {
+        let days = |days: u64| Duration::from_secs(days * 86_400);
+        let now = Timestamp::from_second(1_800_000_007).unwrap();
+        let all = windows(now, days(7), Duration::from_secs(120));
+        assert_eq!(all.len(), 13);
+        assert!(all.windows(2).all(|pair| pair[0].end == pair[1].start));
+        assert!(all.iter().all(|window| window.start.as_second() % 120 == 0));
+        assert!(all[0].start <= now - days(7));
+        assert_eq!(windows(now, days(7), Duration::from_secs(3)).len(), 38, "a fast simulation is read more coarsely");
+    }
+
+    #[test]
+    fn capacity_is_measured_at_the_busiest_times() {
+        let at = |minute: i64| Timestamp::from_second(minute * 60).unwrap();
+        // An idle droplet uses 2% CPU, and 100 more requests per second another 98%.
+        let rates = [10.0, 20.0, 30.0, 160.0];
+        let requests = Series::new((0..).zip(rates).map(|(i, value)| Sample { at: at(i), value }));
+        let cpu = (0..).zip(rates).map(|(i, rate)| (at(i), vec![2.0 + 0.98 * rate / 2.0; 2])).collect();
+        let measured = estimate_capacity(&requests, &cpu, |_| Some(2)).unwrap();
+        assert!((99.0..=100.0).contains(&measured.requests), "{measured:?}");
+        assert_eq!(estimate_capacity(&requests, &cpu, |_| None), None);
+    }
+}

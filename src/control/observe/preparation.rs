@@ -1,0 +1,31 @@
+//! Compares this machine's `clone.prepare` with what the base droplet says about it.
+
+use super::ClusterObserver;
+use crate::io::cloud::DynCloud;
+use crate::model::cluster::{Observation, Problem, preparation_tag};
+
+impl ClusterObserver {
+    /// A machine without the setting stops, like a version that cannot read the tag. For one with the setting, a missing tag counts as
+    /// if it were there, so that its plans are true. Until a preparation has been measured, that tag has the timeout.
+    pub(super) fn compare_preparation(&mut self, observation: &mut Observation) {
+        self.missing_preparation_tag = None;
+        match (self.cloud.hooks().of_cluster(&self.spec.name).prepare, observation.preparation_tag(&self.spec).cloned())
+        {
+            (None, Some(tag)) => observation.problems.push(Problem::UnknownTag { tag }),
+            (Some(preparation), None) => {
+                let base = observation.members.iter_mut().find(|member| Some(member.droplet.id) == observation.base);
+                let tag = preparation_tag(&self.spec.clone_prefix, preparation.timeout);
+                self.missing_preparation_tag = Some(tag.clone());
+                if let Some(base) = base {
+                    base.droplet.tags.push(tag);
+                }
+            }
+            (None, None) | (Some(_), Some(_)) => {}
+        }
+    }
+
+    /// Returns the tag that the base droplet should have had at the last refresh.
+    pub(crate) fn missing_preparation_tag(&self) -> Option<&String> {
+        self.missing_preparation_tag.as_ref()
+    }
+}

@@ -1,0 +1,236 @@
+//! Fetched metric samples.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::health::HealthChecks;
+use crate::model::cluster::{DropletId, DropletSeries, Metric, Reading, Responses, Sample, Series, Source, last};
+use crate::util::sort::Sort;
+
+/// Traffic below this can end between two samples. Busier traffic does not.
+const FADED_REQUESTS_PER_SECOND: f64 = 1.0;
+
+const KEPT_RESPONSES: usize = 5;
+
+/// The samples of all droplets and of the load balancer.
+#[derive(Debug, Clone, Default)]
+pub struct Samples {
+    droplets: BTreeMap<DropletId, BTreeMap<Metric, Series>>,
+    /// As the load balancer reports them: [`Metric::Requests`] is the total over all droplets.
+    balancer: BTreeMap<Metric, Series>,
+    /// The user's own metrics, as their sources report them.
+    own: BTreeMap<Metric, Series>,
+    pub(super) checks: HealthChecks,
+    /// The last responses of the load balancer, once they were read.
+    pub(super) responses: Option<Vec<Responses>>,
+    serving_counts: Series,
+    first_refresh: Option<Timestamp>,
+    /// When the metrics of each droplet's agent were last fetched.
+    fetched_at: BTreeMap<DropletId, Timestamp>,
+    revision: u64,
+}
+
+impl Samples {
+    pub(super) fn add_droplet(&mut self, id: DropletId, metric: Metric, samples: Vec<Sample>, now: Timestamp) {
+        if is_from_agent(metric) && metric != Metric::Disk {
+            self.fetched_at.insert(id, now);
+        }
+        let changed = self.droplets.entry(id).or_default().entry(metric).or_default().merge(samples);
+        self.revision += u64::from(changed);
+    }
+
+    pub(super) fn copy_droplets(&mut self, from: &Self, ids: impl Iterator<Item = DropletId>) {
+        self.droplets.extend(ids.filter_map(|id| Some((id, from.droplets.get(&id)?.clone()))));
+    }
+
+    pub(super) fn add_balancer(&mut self, metric: Metric, samples: Vec<Sample>) {
+        let changed = self.balancer.entry(metric).or_default().merge(samples);
+        self.revision += u64::from(changed);
+    }
+
+    pub(super) fn add_own(&mut self, metric: Metric, samples: Vec<Sample>) {
+        self.revision += u64::from(self.own.entry(metric).or_default().merge(samples));
+    }
+
+    pub(super) fn own(&self, metric: Metric) -> &[Sample] {
+        self.own.get(&metric).map(Series::samples).unwrap_or_default()
+    }
+
+    pub(super) fn add_responses(&mut self, new: Vec<Responses>) {
+        self.add_balancer(
+            Metric::Errors,
+            new.iter().map(|step| Sample { at: step.at, value: step.error_share() * 100.0 }).collect(),
+        );
+        let all: BTreeMap<Timestamp, Responses> =
+            self.responses.take().into_iter().flatten().chain(new).map(|step| (step.at, step)).collect();
+        self.responses = Some(last(&all.into_values().collect::<Vec<_>>(), KEPT_RESPONSES).to_vec());
+    }
+
+    /// Adds zeros for the times without requests, for which DigitalOcean reports no samples. A gap can also mean that the metrics
+    /// do not work. So it counts only if a droplet was reported as healthy at that time, and if the traffic had faded before.
+    pub(super) fn fill_in_idle_times(&mut self, until: Timestamp) {
+        for (at, healthy) in self.checks.count_healthy() {
+            let is_missing = self.balancer.values().all(|series| series.at(at).is_none());
+            let requests = self.balancer.get(&Metric::Requests).map(Series::samples).unwrap_or_default();
+            let before = requests[..requests.partition_point(|sample| sample.at < at)].last();
+            let has_faded = before.is_some_and(|sample| sample.value < FADED_REQUESTS_PER_SECOND);
+            if at <= until && healthy > 0 && is_missing && has_faded {
+                for (_, series) in self.balancer.iter_mut().filter(|(metric, _)| **metric != Metric::Errors) {
+                    self.revision += u64::from(series.merge([Sample { at, value: 0.0 }]));
+                }
+            }
+        }
+    }
+
+    pub(super) fn record_serving_count(&mut self, at: Timestamp, serving: usize) {
+        self.first_refresh.get_or_insert(at);
+        let value = serving as f64;
+        let is_new = self.serving_counts.last().is_none_or(|last| last.value.total_cmp(&value).is_ne());
+        self.serving_counts.merge([Sample { at, value }]);
+        self.revision += u64::from(is_new);
+    }
+
+    /// Adds the numbers of healthy droplets before the first refresh to the serving counts.
+    pub(super) fn add_past_serving_counts(&mut self, healthy: BTreeMap<Timestamp, usize>) {
+        let is_past = |at: &Timestamp| self.first_refresh.is_none_or(|first| *at < first);
+        let past = healthy.into_iter().filter(|(at, _)| is_past(at));
+        self.serving_counts.merge(past.map(|(at, count)| Sample { at, value: count as f64 }));
+    }
+
+    pub(super) fn forget_before(&mut self, from: Timestamp) {
+        let droplets = self.droplets.values_mut().flat_map(BTreeMap::values_mut);
+        for series in
+            droplets.chain(self.balancer.values_mut()).chain(self.own.values_mut()).chain([&mut self.serving_counts])
+        {
+            series.forget_before(from);
+        }
+        self.checks.forget_before(from);
+        self.droplets.retain(|_, metrics| metrics.values().any(|series| !series.is_empty()));
+        self.fetched_at.retain(|_, fetched_at| *fetched_at >= from);
+    }
+
+    pub(super) fn droplet(&self, id: DropletId, metric: Metric) -> Option<&Series> {
+        self.droplets.get(&id)?.get(&metric)
+    }
+
+    pub(super) fn balancer(&self, metric: Metric) -> Option<&Series> {
+        self.balancer.get(&metric)
+    }
+
+    /// Returns the times of all samples after `since`, up to `until`.
+    pub(super) fn times(&self, since: Timestamp, until: Timestamp) -> BTreeSet<Timestamp> {
+        let droplets = self.droplets.values().flat_map(BTreeMap::values);
+        let samples = droplets.chain(self.balancer.values()).flat_map(|series| series.after(since));
+        samples.map(|sample| sample.at).filter(|at| *at <= until).collect()
+    }
+
+    /// Returns the recent mean of each metric of a droplet.
+    pub(super) fn droplet_means(&self, id: DropletId, since: Timestamp, window: Duration) -> BTreeMap<Metric, Reading> {
+        let metrics = self.droplets.get(&id).into_iter().flatten();
+        let mean = |(metric, series): (&Metric, &Series)| match metric {
+            // It is read rarely, and scaling does not change it.
+            Metric::Disk => series.last().map(|sample| (*metric, Reading { value: sample.value, at: sample.at })),
+            _ => Some((*metric, series.recent_mean(since, window)?)),
+        };
+        metrics.filter_map(mean).collect()
+    }
+
+    /// When the metrics of a droplet's agent were last fetched, even if the response was empty.
+    pub(super) fn fetched_at(&self, id: DropletId) -> Option<Timestamp> {
+        self.fetched_at.get(&id).copied()
+    }
+
+    /// The time of the newest sample from a droplet's agent.
+    pub(super) fn last_agent_sample(&self, id: DropletId) -> Option<Timestamp> {
+        let metrics = self.droplets.get(&id)?.iter().filter(|(metric, _)| is_from_agent(**metric));
+        metrics.filter_map(|(_, series)| series.last()).map(|s| s.at).max()
+    }
+
+    /// Returns the recent mean of each metric of the load balancer. Requests are divided by the number of serving droplets.
+    pub(super) fn cluster_means(
+        &self,
+        since: Timestamp,
+        window: Duration,
+        serving: usize,
+    ) -> BTreeMap<Metric, Reading> {
+        let mean = |(metric, series): (&Metric, &Series)| {
+            let mut reading = series.recent_mean(since, window)?;
+            if *metric == Metric::Requests {
+                if serving == 0 {
+                    return None;
+                }
+                reading.value /= serving as f64;
+            }
+            Some((*metric, reading))
+        };
+        self.balancer.iter().filter_map(mean).collect()
+    }
+
+    /// Increases whenever samples change.
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    pub fn droplets(&self) -> &BTreeMap<DropletId, BTreeMap<Metric, Series>> {
+        &self.droplets
+    }
+
+    /// The number of serving droplets at each refresh. Before the first one, it comes from the health checks.
+    pub fn serving_counts(&self) -> &Series {
+        &self.serving_counts
+    }
+
+    /// Returns one series per metric: the mean over all droplets with a sample, or the load balancer's value.
+    pub fn cluster_series(&self) -> BTreeMap<Metric, Series> {
+        let mut cluster: BTreeMap<Metric, Series> = BTreeMap::new();
+        for metric in Metric::ALL {
+            let mut all: Vec<Sample> =
+                self.droplets.values().filter_map(|m| m.get(&metric)).flat_map(Series::samples).copied().collect();
+            // Each droplet's samples are already in order, which makes this sort fast.
+            all.stable_sort_by_key(|sample| sample.at);
+            if !all.is_empty() {
+                cluster.insert(metric, Series::new(all.chunk_by(|a, b| a.at == b.at).map(mean)));
+            }
+        }
+        for (metric, series) in self.balancer.iter().chain(&self.own) {
+            let per_droplet = |sample: &Sample| {
+                let droplets = if metric.is_total() { self.serving_count_at(sample.at)? } else { 1.0 };
+                Some(Sample { value: sample.value / droplets, ..*sample })
+            };
+            cluster.insert(*metric, Series::new(series.samples().iter().filter_map(per_droplet)));
+        }
+        cluster
+    }
+
+    /// Returns the number of droplets that were serving at a time. For times before the first refresh, counts the droplets
+    /// that have a sample.
+    pub(super) fn serving_count_at(&self, at: Timestamp) -> Option<f64> {
+        let counts = self.serving_counts.samples();
+        let known = match counts.partition_point(|s| s.at <= at) {
+            0 => {
+                let has_sample = |metrics: &&BTreeMap<Metric, Series>| {
+                    metrics.values().any(|s| s.samples().binary_search_by_key(&at, |s| s.at).is_ok())
+                };
+                self.droplets.values().filter(has_sample).count() as f64
+            }
+            i => counts[i - 1].value,
+        };
+        (known > 0.0).then_some(known)
+    }
+}
+
+/// Returns the mean of samples with the same time. There must be at least one.
+fn mean(samples: &[Sample]) -> Sample {
+    let sum: f64 = samples.iter().map(|sample| sample.value).sum();
+    Sample { at: samples[0].at, value: sum / samples.len() as f64 }
+}
+
+/// Returns true if a metric needs the agent on the droplet. DigitalOcean measures bandwidth outside the droplet.
+fn is_from_agent(metric: Metric) -> bool {
+    match metric.source() {
+        Source::Droplet(series) => !series.contains(&DropletSeries::PublicOutbound),
+        Source::LoadBalancer(_) | Source::Own => false,
+    }
+}

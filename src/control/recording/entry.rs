@@ -1,0 +1,152 @@
+//! The format: one JSON document on each line, which can be read without the others. Times are seconds since 1970. A reader skips
+//! kinds and fields that it does not know.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::io::hook::FailedClone;
+use crate::io::live::StoredSample;
+use crate::io::logs::LastLines;
+use crate::model::cluster::{
+    Droplet, DropletId, DropletStatus, Health, Member, Observation, Role, Size, Timing, elapsed,
+};
+use crate::model::findings::Level;
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RecordedEntry {
+    Droplet(RecordedDroplet),
+    Seen(RecordedRefresh),
+    Metrics { droplet: u64, at: i64, values: BTreeMap<String, f64> },
+    Event(RecordedEvent),
+    Live(u64, StoredSample),
+    LastWords(LastWords),
+}
+
+/// What does not change about a droplet. Each file repeats it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct RecordedDroplet {
+    pub id: u64,
+    pub name: String,
+    pub created_at: i64,
+    /// The name of its snapshot.
+    pub version: Option<String>,
+    pub is_base: bool,
+}
+
+impl RecordedDroplet {
+    pub(super) fn of(Member { droplet, role, .. }: &Member) -> Self {
+        let (id, name, created_at) = (droplet.id.0, droplet.name.clone(), droplet.created_at.as_second());
+        Self {
+            id,
+            name,
+            created_at,
+            version: droplet.image.as_ref().map(|image| image.name.clone()),
+            is_base: *role == Role::Base,
+        }
+    }
+
+    /// Returns a stand-in for pages that show droplets. It has no address and no tag, so nothing can be done to it.
+    pub(super) fn to_member(&self) -> Member {
+        let droplet = Droplet {
+            id: DropletId(self.id),
+            name: self.name.clone(),
+            status: DropletStatus::Active,
+            locked: false,
+            created_at: time(self.created_at),
+            size: Size { slug: String::new(), vcpus: 0, memory_mib: 0, disk_gib: 0, price: None },
+            region: String::new(),
+            image: None,
+            vpc: None,
+            tags: Vec::new(),
+            addresses: Vec::new(),
+            features: Vec::new(),
+            has_volumes: false,
+            is_from_marketplace: false,
+        };
+        Member::new(droplet, if self.is_base { Role::Base } else { Role::Clone }, true)
+    }
+}
+
+/// How a droplet was doing, the worst last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LaneState {
+    /// It was starting, leaving, detached or off.
+    Outside,
+    Serving,
+    Failing,
+}
+
+impl LaneState {
+    pub(super) fn of(member: &Member, timing: &Timing, seen: &Observation) -> Self {
+        // The last known check of a new droplet may be from its boot.
+        let is_new = elapsed(seen.booted_at(member), seen.at) <= timing.boot + timing.health_known();
+        match member.health_now() {
+            Health::Unhealthy if !is_new => Self::Failing,
+            _ if member.serves() => Self::Serving,
+            _ => Self::Outside,
+        }
+    }
+}
+
+/// All droplets of the cluster at one refresh.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct RecordedRefresh {
+    pub at: i64,
+    /// If the next one comes later than this, there is a gap.
+    pub until: i64,
+    pub droplets: BTreeMap<LaneState, Vec<u64>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct RecordedEvent {
+    pub at: i64,
+    pub level: Level,
+    pub text: String,
+    pub droplet: Option<u64>,
+    /// The kind of operation that has started, and its reason.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operation: Option<(String, String)>,
+}
+
+/// What was read from a failed clone before its removal.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct LastWords {
+    pub at: i64,
+    pub droplet: u64,
+    pub name: String,
+    pub log: Vec<String>,
+    pub cloud_init: Vec<String>,
+    /// Why lines are missing.
+    pub problem: Option<String>,
+    /// The base droplet, which tells the cluster if the account is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base: Option<u64>,
+}
+
+impl LastWords {
+    pub(crate) fn new(clone: &FailedClone, LastLines { log, cloud_init, problem }: LastLines) -> Self {
+        let (at, base) = (clone.at.as_second(), clone.base.map(|id| id.0));
+        Self { at, droplet: clone.droplet.id.0, name: clone.droplet.name.clone(), log, cloud_init, problem, base }
+    }
+
+    /// Says what was kept. It quotes no line, since those can contain secrets.
+    pub fn summary(&self) -> String {
+        match &self.problem {
+            Some(why) if self.log.is_empty() => format!("The last log lines of {} cannot be read: {why}", self.name),
+            _ => format!("The last log lines of {} were kept", self.name),
+        }
+    }
+
+    /// Returns all lines, those of the start first.
+    pub fn lines(&self) -> impl DoubleEndedIterator<Item = &str> {
+        self.cloud_init.iter().chain(&self.log).map(String::as_str)
+    }
+}
+
+pub fn time(second: i64) -> Timestamp {
+    Timestamp::from_second(second).unwrap_or_default()
+}

@@ -1,0 +1,129 @@
+//! The files of recordings. Each has one writer and one hour of one cluster, so writers never meet, and reading a night opens only
+//! that night.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::hash::Hasher;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::util::sort::Sort;
+
+/// Below the state folder. Its name has the version of the format.
+const FOLDER: &str = "recording/v1";
+
+pub const HOUR_S: i64 = 3600;
+
+const RESERVE_BYTES: u64 = 500_000_000;
+
+/// How much is kept of all clusters together.
+#[derive(Debug, Clone, Copy)]
+pub struct RecordingLimits {
+    pub hours: i64,
+    pub bytes: u64,
+    /// Nothing is written to a disk that has less than this left.
+    pub reserve_bytes: u64,
+}
+
+impl RecordingLimits {
+    pub fn new(days: usize, megabytes: usize) -> Self {
+        let hours = i64::try_from(days).unwrap_or(i64::MAX).saturating_mul(24);
+        Self { hours, bytes: (megabytes as u64).saturating_mul(1_000_000), reserve_bytes: RESERVE_BYTES }
+    }
+}
+
+/// Tells the files of a cluster from those of others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RecordingKey {
+    cluster: u64,
+    /// 0 if the account is unknown.
+    account: u64,
+}
+
+impl RecordingKey {
+    pub fn new(api_url: &str, cluster: &str, account: Option<&str>) -> Self {
+        Self { cluster: hash(&format!("{api_url} {cluster}")), account: account.map_or(0, hash) }
+    }
+
+    /// Returns true if a file is known to be from the same account.
+    pub(super) fn is_certain_of(self, file: &RecordedFile) -> bool {
+        self.account != 0 && self == file.key
+    }
+
+    fn matches(self, other: Self) -> bool {
+        self.cluster == other.cluster && (self.account == other.account || self.account == 0 || other.account == 0)
+    }
+}
+
+fn hash(text: &str) -> u64 {
+    let mut hasher = fnv::FnvHasher::default();
+    hasher.write(text.as_bytes());
+    hasher.finish()
+}
+
+pub fn folder(state_folder: &Path) -> PathBuf {
+    state_folder.join(FOLDER)
+}
+
+/// `hour` counts from 1970. `run` is the random ID of the process that writes.
+pub fn file_name(hour: i64, key: RecordingKey, run: &str) -> String {
+    format!("{hour}-{:016x}-{:016x}-{run}.jsonl", key.cluster, key.account)
+}
+
+pub struct RecordedFile {
+    pub path: PathBuf,
+    pub hour: i64,
+    key: RecordingKey,
+    pub run: String,
+}
+
+/// Counts the known accounts that have files of a cluster with this name.
+pub fn count_accounts(state_folders: &[&Path], key: RecordingKey) -> usize {
+    let folders: Vec<PathBuf> = state_folders.iter().map(|state| folder(state)).collect();
+    let files = folders.iter().filter_map(|folder| list(folder).ok()).flatten();
+    let keys = files.map(|file| file.key).filter(|other| other.cluster == key.cluster && other.account != 0);
+    keys.collect::<BTreeSet<_>>().len()
+}
+
+/// Returns the files in no order. It leaves out whatever has another kind of name.
+fn list(folder: &Path) -> io::Result<impl Iterator<Item = RecordedFile>> {
+    let describe = |entry: fs::DirEntry| {
+        let name = entry.file_name().into_string().ok()?;
+        let mut parts = name.strip_suffix(".jsonl")?.splitn(4, '-');
+        let hour = parts.next()?.parse().ok()?;
+        let mut number = || u64::from_str_radix(parts.next()?, 16).ok();
+        let key = RecordingKey { cluster: number()?, account: number()? };
+        let file = RecordedFile { path: entry.path(), hour, key, run: parts.next()?.to_owned() };
+        entry.file_type().ok()?.is_file().then_some(file)
+    };
+    Ok(fs::read_dir(folder)?.flatten().filter_map(describe))
+}
+
+/// Returns the files of a cluster that concern a period, the oldest first.
+pub fn find(state_folder: &Path, key: RecordingKey, [from, to]: [i64; 2]) -> io::Result<Vec<RecordedFile>> {
+    let hours = from.div_euclid(HOUR_S)..=to.div_euclid(HOUR_S);
+    let mut files: Vec<RecordedFile> = match list(&folder(state_folder)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        all => all?.filter(|file| hours.contains(&file.hour) && file.key.matches(key)).collect(),
+    };
+    files.stable_sort_by(|a, b| (a.hour, &a.run).cmp(&(b.hour, &b.run)));
+    Ok(files)
+}
+
+/// Deletes the oldest files until the rest is young enough, and leaves `room_bytes` below the limit.
+pub fn prune(folder: &Path, retention: RecordingLimits, now_hour: i64, room_bytes: u64) -> io::Result<()> {
+    let mut files: Vec<RecordedFile> = list(folder)?.collect();
+    files.stable_sort_by_key(|file| std::cmp::Reverse(file.hour));
+    let mut bytes = room_bytes;
+    for file in files {
+        let length = fs::metadata(&file.path).map_or(0, |it| it.len());
+        // A damaged file of any size must not push the older ones out.
+        let is_too_long = length > retention.bytes;
+        bytes += if is_too_long { 0 } else { length };
+        if is_too_long || bytes > retention.bytes || file.hour <= now_hour - retention.hours {
+            // Another process may have been faster.
+            let _ = fs::remove_file(&file.path);
+        }
+    }
+    Ok(())
+}

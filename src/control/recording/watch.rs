@@ -1,0 +1,137 @@
+//! Records what the worker publishes anyway: the droplets, their metrics, and the events.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+use super::Recorder;
+use super::entry::{LaneState, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh};
+use super::files::HOUR_S;
+use super::writer::Entries;
+use crate::control::worker::{AppState, ClusterState, EventKind, PastMetrics};
+use crate::model::cluster::{DropletId, Metric, Observation};
+
+/// A cluster that has not changed is noted this often.
+const REFRESH_INTERVAL_S: i64 = 120;
+
+/// Records all clusters until the worker ends.
+pub async fn record_state(recorder: Arc<Recorder>, mut states: watch::Receiver<Arc<AppState>>) {
+    let mut clusters: Vec<StateRecorder> = Vec::new();
+    while states.changed().await.is_ok() {
+        // The worker cannot publish while the state is borrowed.
+        let state = Arc::clone(&states.borrow_and_update());
+        clusters.resize_with(state.clusters.len(), StateRecorder::default);
+        for (known, cluster) in clusters.iter_mut().zip(&state.clusters) {
+            known.record(cluster, &recorder);
+        }
+    }
+}
+
+/// What is recorded of one cluster already.
+#[derive(Default)]
+pub struct StateRecorder {
+    refresh: Option<RecordedRefresh>,
+    history: Arc<PastMetrics>,
+    /// The first and the last recorded sample of each series. A longer range of the charts adds older ones.
+    samples: BTreeMap<(DropletId, Metric), [i64; 2]>,
+    /// The hours whose file describes a droplet.
+    described: BTreeSet<(i64, u64)>,
+    next_event: u64,
+    lost_batches: u64,
+}
+
+impl StateRecorder {
+    /// Records what is new. Events wait for the first refresh, which tells the account.
+    pub fn record(&mut self, cluster: &ClusterState, recorder: &Recorder) {
+        let Some(seen) = cluster.observation.as_deref() else { return };
+        if std::mem::replace(&mut self.lost_batches, recorder.lost_batches()) != self.lost_batches {
+            // Without its description, nothing is shown of a droplet.
+            (self.described, self.refresh) = (BTreeSet::new(), None);
+        }
+        let mut entries = Entries::new();
+        self.add_refresh(cluster, seen, &mut entries);
+        if !Arc::ptr_eq(&self.history, &cluster.history) {
+            self.history = Arc::clone(&cluster.history);
+            self.add_metrics(seen, &mut entries);
+        }
+        self.add_events(cluster, &mut entries);
+        let now = seen.at.as_second();
+        self.described = self.described.split_off(&(now.div_euclid(HOUR_S) - 1, 0));
+        recorder.append(recorder.key(&cluster.spec.name, seen.account_id.as_deref()), now, entries);
+    }
+
+    fn describe(&mut self, id: DropletId, at: i64, seen: &Observation, entries: &mut Entries) {
+        if self.described.insert((at.div_euclid(HOUR_S), id.0)) {
+            entries.extend(seen.member(id).map(|member| (at, RecordedEntry::Droplet(RecordedDroplet::of(member)))));
+        }
+    }
+
+    fn add_refresh(&mut self, cluster: &ClusterState, seen: &Observation, entries: &mut Entries) {
+        let at = seen.at.as_second();
+        let mut droplets = BTreeMap::<LaneState, Vec<u64>>::new();
+        for member in &seen.members {
+            droplets.entry(LaneState::of(member, &cluster.spec.timing, seen)).or_default().push(member.droplet.id.0);
+        }
+        if self
+            .refresh
+            .as_ref()
+            .is_some_and(|last| last.droplets == droplets && (at - last.at).abs() < REFRESH_INTERVAL_S)
+        {
+            return;
+        }
+        for member in &seen.members {
+            self.describe(member.droplet.id, at, seen, entries);
+        }
+        let interval = cluster.next_refresh.map_or(0, |next| next.as_second() - at).max(30);
+        let refresh = RecordedRefresh { at, until: at + REFRESH_INTERVAL_S + 2 * interval, droplets };
+        entries.push((at, RecordedEntry::Seen(refresh.clone())));
+        self.refresh = Some(refresh);
+    }
+
+    fn add_metrics(&mut self, seen: &Observation, entries: &mut Entries) {
+        let history = Arc::clone(&self.history);
+        self.samples.retain(|(id, _), _| history.droplets.contains_key(id));
+        for (id, metrics) in &history.droplets {
+            let mut new = BTreeMap::<i64, BTreeMap<String, f64>>::new();
+            for (metric, series) in metrics {
+                let (Some(first), Some(last)) = (series.samples().first(), series.last()) else { continue };
+                let [from, to] = self.samples.entry((*id, *metric)).or_insert([i64::MAX, i64::MIN]);
+                for sample in series.samples().iter().filter(|it| !(*from..=*to).contains(&it.at.as_second())) {
+                    let value = (sample.value * 100.0).round() / 100.0;
+                    new.entry(sample.at.as_second()).or_default().insert(metric.key().to_owned(), value);
+                }
+                (*from, *to) = (first.at.as_second().min(*from), last.at.as_second().max(*to));
+            }
+            for (at, values) in new {
+                self.describe(*id, at, seen, entries);
+                entries.push((at, RecordedEntry::Metrics { droplet: id.0, at, values }));
+            }
+        }
+    }
+
+    fn add_events(&mut self, cluster: &ClusterState, entries: &mut Entries) {
+        for event in &cluster.events[cluster.events.partition_point(|event| event.id < self.next_event)..] {
+            self.next_event = event.id + 1;
+            let operation = match &event.kind {
+                EventKind::OperationStarted { kind, reason, .. } => Some((kind.key.to_owned(), reason.clone())),
+                // These are about the process, not about the cluster.
+                EventKind::Autoscaling { .. }
+                | EventKind::AutoscalingRefused(_)
+                | EventKind::Recommendation { is_autoscaling: false, .. } => continue,
+                _ => None,
+            };
+            let (at, droplet) = (event.at.as_second(), event.kind.droplet().map(|id| id.0));
+            entries.push((
+                at,
+                RecordedEntry::Event(RecordedEvent {
+                    at,
+                    level: event.level(),
+                    text: event.text(),
+                    droplet,
+                    operation,
+                }),
+            ));
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Runs the user's own check on a new droplet, before that gets requests.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::first_login::{NotReady, pause_or_give_up, supervise, wait_until_ready};
+use crate::control::scaling::result::Stop;
+use crate::control::scaling::run::DropletWork;
+use crate::io::cloud::DynCloud;
+use crate::io::hook::{CloneCall, Contact, HookError};
+use crate::model::cluster::{Droplet, FailureClass, format_duration};
+
+/// The pause between two runs.
+const PAUSE: Duration = Duration::from_secs(2);
+
+/// What follows if the check cannot be started on this machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum IfUnrunnable {
+    Pass,
+    Fail,
+}
+
+/// Waits until a new droplet is ready for a check that runs on it. User data may never end and still work, so the check decides if
+/// cloud-init is late. Returns a remark on that.
+pub async fn wait_for_check(work: &DropletWork<'_>, droplet: &Droplet) -> Result<Option<String>, Stop> {
+    let spec = &work.run.spec;
+    if work.run.cloud.hooks().of_cluster(&spec.name).remote_check.is_none() {
+        return Ok(None);
+    }
+    let wait = async {
+        match wait_until_ready(work, droplet, spec.timing.health).await {
+            Ok(()) => Ok(None),
+            Err(late @ NotReady::CloudInit(_)) => Ok(Some(late.to_string())),
+            Err(why) => Err(unchecked(droplet, &why)),
+        }
+    };
+    supervise(work, droplet, Box::pin(wait)).await
+}
+
+fn unchecked(droplet: &Droplet, why: &NotReady) -> Stop {
+    Stop::failed(FailureClass::Health, format!("{} could not be checked: {why}", droplet.name))
+}
+
+/// Repeats the check until it succeeds: the application may still be starting. Fails after the time that droplets have for the
+/// load balancer's health check, and only for a run that has reached the droplet.
+pub async fn run_check(work: &DropletWork<'_>, droplet: &Droplet, if_unrunnable: IfUnrunnable) -> Result<(), Stop> {
+    let Some(program) = work.run.spec.clone.check.first() else { return Ok(()) };
+    supervise(work, droplet, Box::pin(repeat(work, droplet, program, if_unrunnable))).await
+}
+
+async fn repeat(
+    work: &DropletWork<'_>,
+    droplet: &Droplet,
+    program: &str,
+    if_unrunnable: IfUnrunnable,
+) -> Result<(), Stop> {
+    let (spec, hooks, mut contact) = (&work.run.spec, work.run.cloud.hooks(), Contact::default());
+    let deadline = Instant::now() + spec.timing.health;
+    work.note(format!("running {program}"));
+    loop {
+        work.check_lock().await?;
+        let call = hooks.run_for(CloneCall::check(&*hooks, spec, droplet));
+        match contact.attempt(async { call.await.result }).await {
+            Ok(()) => return Ok(()),
+            Err(HookError::CannotRun(_)) if if_unrunnable == IfUnrunnable::Pass => return Ok(()),
+            Err(error) if error.is_of_connection() => {
+                let pause = pause_or_give_up(work, &contact, error, spec.timing.health);
+                pause.await.map_err(|why| unchecked(droplet, &why))?;
+            }
+            Err(error) if Instant::now() + PAUSE >= deadline => {
+                let (name, time) = (&droplet.name, format_duration(spec.timing.health));
+                let text = format!("{name} did not pass {program} within {time} ({error})");
+                return Err(Stop::failed(FailureClass::Health, text));
+            }
+            Err(_) => {
+                work.note(format!("running {program}"));
+                sleep(PAUSE).await;
+            }
+        }
+    }
+}

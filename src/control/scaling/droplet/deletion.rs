@@ -1,0 +1,101 @@
+//! The steps that cannot be undone: the shutdown and the deletion of a clone.
+
+use tokio::time::{Instant, sleep};
+
+use super::leave::Removal;
+use super::{Form, TaggedClone, balancer};
+use crate::control::scaling::Phase;
+use crate::control::scaling::result::Stop;
+use crate::control::scaling::run::DropletWork;
+use crate::io::cloud::{CloudError, DropletAction, DynCloud};
+use crate::model::cluster::{Droplet, DropletStatus, FailureClass, LoadBalancer, format_duration};
+
+/// Runs the last steps of a removal, whose reads must not be older than this call. A late one could lack a person's protection.
+/// So the clone gets a new tag, which they have to show.
+pub async fn with_fresh_reads(
+    work: &DropletWork<'_>,
+    clone: &TaggedClone,
+    steps: impl Future<Output = Result<(), Stop>>,
+) -> Result<(), Stop> {
+    // A droplet that is no longer ours must not be tagged.
+    if clone.check_removable(work).await?.is_none() {
+        return Ok(());
+    }
+    let tag = work.run.operation_tag(work.index).last_check();
+    let result = match work.tag(&tag, clone.id).await {
+        Ok(()) => Box::pin(steps).await,
+        Err(_) if matches!(clone.check_removable(work).await, Ok(None)) => Ok(()),
+        Err(stop) => Err(stop),
+    };
+    work.run.attempt(work.run.cloud.delete_tag(&tag)).await;
+    result
+}
+
+/// Shuts a droplet down and waits until it is off. If that fails, it is still deleted.
+pub async fn shut_down(removal: &Removal<'_>) -> Result<(), Stop> {
+    let Removal { work, clone, .. } = *removal;
+    work.check_lock().await?;
+    work.enter(Phase::Shutdown);
+    if !was_shut_down(removal).await.unwrap_or(true) {
+        match work.run.cloud.shut_down(clone.id).await {
+            Ok(_) => {}
+            Err(error) if error.is_not_found() => return Ok(()),
+            Err(error) => {
+                work.note(format!("cannot shut it down: {error}"));
+                return Ok(());
+            }
+        }
+    }
+    let is_off = |response: Result<Droplet, CloudError>| match response {
+        Ok(droplet) => Ok((droplet.status == DropletStatus::Off).then_some(())),
+        Err(error) if error.is_not_found() => Ok(Some(())),
+        Err(error) => Err(error),
+    };
+    let off = work.poll(work.run.spec.timing.shutdown, || work.run.cloud.droplet(clone.id), is_off).await;
+    if !matches!(off, Ok(Some(()))) {
+        work.note("it did not shut down in time");
+    }
+    Ok(())
+}
+
+/// Returns true if an interrupted operation may have requested the shutdown. A second request would block the deletion again.
+pub async fn was_shut_down(removal: &Removal<'_>) -> Result<bool, CloudError> {
+    let Removal { work, clone, terms, .. } = *removal;
+    if !terms.is_resumed {
+        return Ok(false);
+    }
+    let is_shutdown = |action: &DropletAction| action.kind == "shutdown" && action.started_at >= clone.since;
+    Ok(work.run.cloud.actions(clone.id).await?.iter().any(is_shutdown))
+}
+
+/// Deletes a clone that has left this load balancer, and waits until it is gone. Load balancer and droplet are read
+/// again right before each attempt.
+pub async fn delete(work: &DropletWork<'_>, clone: &TaggedClone, balancer: Option<&LoadBalancer>) -> Result<(), Stop> {
+    work.enter(Phase::Delete);
+    let timeout = work.run.spec.timing.delete;
+    let deadline = Instant::now() + timeout;
+    loop {
+        if let Some(balancer) = balancer::find_reattached(work, balancer, clone).await? {
+            balancer::detach(work, &balancer, clone.id).await?;
+        }
+        let Some(droplet) = clone.check_removable(work).await? else { break };
+        // A new clone can boot and take jobs between two attempts.
+        Form::of(&work.run.spec).require_idle(work, clone, &droplet).await?;
+        work.check_lock().await?;
+        match work.run.cloud.delete_droplet(clone.id).await {
+            Ok(()) => break,
+            Err(error) if error.is_transient() && Instant::now() < deadline => work.note(error.to_string()),
+            Err(error) => return Err(error.into()),
+        }
+        sleep(work.run.spec.timing.step_poll).await;
+    }
+    let is_gone = |response: Result<_, CloudError>| match response {
+        Ok(_) => Ok(None),
+        Err(error) if error.is_not_found() => Ok(Some(())),
+        Err(error) => Err(error),
+    };
+    work.poll(timeout, || work.run.cloud.droplet(clone.id), is_gone).await?.ok_or_else(|| {
+        let text = format!("{} still exists {} after its deletion", clone.name, format_duration(timeout));
+        Stop::failed(FailureClass::Api, text)
+    })
+}

@@ -1,0 +1,176 @@
+//! The two forms in which droplets join and leave a cluster. Steps choose between them only by this type.
+
+use super::balancer::HealthResults;
+use super::check::{IfUnrunnable, run_check};
+use super::leave::{FormerPlace, Removal};
+use super::{TaggedClone, balancer, jobs, outside};
+use crate::control::scaling::Phase;
+use crate::control::scaling::result::{Done, HOW_TO_FINISH, Stop};
+use crate::control::scaling::run::DropletWork;
+use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Member, Observation};
+use crate::model::policy::Refusal;
+
+/// How the droplets of a cluster get their work.
+#[derive(Debug, Clone, Copy)]
+pub enum Form {
+    /// A load balancer sends them requests. It may be missing at the moment.
+    Balancer,
+    /// They fetch jobs as soon as they have booted.
+    Jobs,
+}
+
+impl Form {
+    pub fn of(spec: &ClusterSpec) -> Self {
+        if spec.has_load_balancer() { Self::Balancer } else { Self::Jobs }
+    }
+
+    /// Lets a new clone join the cluster, and waits until it is healthy. Returns a remark if its health is unknown.
+    pub async fn join(
+        self,
+        work: &DropletWork<'_>,
+        droplet: &Droplet,
+        observation: &Observation,
+    ) -> Result<Option<String>, Stop> {
+        match self {
+            Self::Balancer => balancer::join(work, droplet, observation).await,
+            Self::Jobs => jobs::join(work, droplet).await.map(|()| None),
+        }
+    }
+
+    /// Waits until a droplet that was powered on is in service. Returns a remark if that is not certain.
+    pub async fn resume(
+        self,
+        work: &DropletWork<'_>,
+        droplet: &Droplet,
+        observation: &Observation,
+    ) -> Result<Option<String>, Stop> {
+        match self {
+            Self::Balancer => balancer::resume(work, droplet, observation).await,
+            Self::Jobs => Ok(None),
+        }
+    }
+
+    /// Takes the work away from a droplet that stays. A worker keeps its jobs: nothing would start it again after `clone.drain`.
+    pub async fn step_out(self, work: &DropletWork<'_>, id: DropletId, observation: &Observation) -> Result<(), Stop> {
+        let Self::Balancer = self else { return Ok(()) };
+        let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
+        outside::start_rolling(work, balancer, id).await
+    }
+
+    /// Undoes [`Self::step_out`], except for its tag.
+    pub async fn step_in(self, work: &DropletWork<'_>, id: DropletId, observation: &Observation) -> Result<(), Stop> {
+        let Self::Balancer = self else { return Ok(()) };
+        let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
+        work.enter(Phase::Attach);
+        balancer::attach_again(work, balancer, id).await
+    }
+
+    /// Waits until a droplet passes a health check that starts after this call. Returns a remark if its health is unknown.
+    pub async fn check_anew(
+        self,
+        work: &DropletWork<'_>,
+        droplet: &Droplet,
+        observation: &Observation,
+    ) -> Result<Option<String>, Stop> {
+        work.enter(Phase::Health);
+        match self {
+            Self::Balancer => {
+                let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
+                balancer::wait_for_health(work, balancer, droplet, observation, HealthResults::FromNow).await
+            }
+            Self::Jobs if work.run.spec.clone.check.is_empty() => {
+                Ok(Some("without `clone.check`, its health is unknown".to_owned()))
+            }
+            Self::Jobs => run_check(work, droplet, IfUnrunnable::Fail).await.map(|()| None),
+        }
+    }
+
+    /// Returns true if too much load can make most droplets fail their health check. Then more clones may help.
+    pub fn fails_from_overload(self) -> bool {
+        matches!(self, Self::Balancer)
+    }
+
+    /// Ends a removal early, with the clone finishing its work. Returns `None` if the removal can go on now.
+    pub async fn postpone(self, removal: &Removal<'_>) -> Result<Option<Done>, Stop> {
+        match self {
+            Self::Balancer => Ok(None),
+            Self::Jobs => Box::pin(jobs::postpone(removal)).await,
+        }
+    }
+
+    /// Like [`Self::postpone`], for an addition that is undone. Returns true if the clone is finishing.
+    pub async fn postpone_undoing(self, work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, Stop> {
+        match self {
+            Self::Balancer => Ok(false),
+            Self::Jobs => jobs::postpone_undoing(work, droplet).await,
+        }
+    }
+
+    /// Makes sure that a clone gets no new work, unless it is needed.
+    pub async fn withdraw(self, removal: &mut Removal<'_>) -> Result<FormerPlace, Stop> {
+        match self {
+            Self::Balancer => balancer::withdraw(removal).await,
+            Self::Jobs => Ok(FormerPlace::of(removal, &*removal.read_if_spare().await?)),
+        }
+    }
+
+    /// Waits until the work that a clone has accepted is done. A worker has done that while it was finishing.
+    pub async fn drain(self, removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(), Stop> {
+        match self {
+            Self::Balancer => balancer::drain(removal, place).await,
+            Self::Jobs => Ok(()),
+        }
+    }
+
+    /// Fails if stopping a clone that has drained could interrupt work.
+    pub async fn require_idle(
+        self,
+        work: &DropletWork<'_>,
+        clone: &TaggedClone,
+        droplet: &Droplet,
+    ) -> Result<(), Stop> {
+        match self {
+            Self::Balancer => Ok(()),
+            Self::Jobs => Box::pin(jobs::require_idle(work, clone, droplet)).await,
+        }
+    }
+
+    /// Gives a clone work again after its removal was cancelled.
+    pub async fn take_back(self, removal: &Removal<'_>, observation: Observation) -> Result<(), Stop> {
+        match self {
+            Self::Balancer => balancer::take_back(removal, observation).await,
+            Self::Jobs => Ok(()),
+        }
+    }
+
+    /// Describes what happens to a clone when it is removed.
+    pub fn describe_removal(self, clone: &Member, spec: &ClusterSpec) -> &'static str {
+        match (self, clone.is_off(), clone.attached) {
+            (Self::Jobs, false, _) if spec.lacks_drain() => "It is shut down and deleted with its disk.",
+            (Self::Jobs, false, _) => "It finishes its jobs, and then it is shut down and deleted with its disk.",
+            (Self::Balancer, false, true) => {
+                "It leaves the load balancer, its connections end, and then it is shut down and deleted with its disk."
+            }
+            (Self::Balancer, false, false) => {
+                "It is not behind the load balancer. It is shut down and deleted with its disk."
+            }
+            (Self::Balancer, true, true) => "It is off. It leaves the load balancer and is deleted with its disk.",
+            (_, true, _) => "It is off. It is deleted with its disk.",
+        }
+    }
+
+    /// Adds to an error what remains of a clone that gets no work any more.
+    pub fn explain_unfinished(self, TaggedClone { id, name, tag, .. }: &TaggedClone, stop: Stop) -> Stop {
+        let remains = match (self, &stop) {
+            (Self::Jobs, _) => format!("is still billed. {HOW_TO_FINISH}"),
+            (Self::Balancer, Stop::Failed { .. }) => {
+                format!("has left the load balancer and is still billed. {HOW_TO_FINISH}")
+            }
+            (Self::Balancer, Stop::Refused(_)) => format!(
+                "was being removed. To keep it, power it on, attach it to the load balancer and remove its tag {tag}. \
+                 Otherwise delete it"
+            ),
+        };
+        stop.and(&format!("{name} (droplet {id}) {remains}"))
+    }
+}

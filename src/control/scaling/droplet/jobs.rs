@@ -1,0 +1,220 @@
+//! The form of joining and leaving for workers: pass `clone.check`, and finish the jobs before the removal. `cluster::finishing`
+//! explains the tags.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::check::{IfUnrunnable, run_check};
+use super::leave::{FINISHING, Removal};
+use super::{TaggedClone, last_words};
+use crate::control::scaling::Phase;
+use crate::control::scaling::result::{Done, Stop};
+use crate::control::scaling::run::{DropletWork, Remains};
+use crate::io::cloud::{ActionStatus, CloudError, DropletAction, DynCloud};
+use crate::io::hook::{CloneCall, HookError, Hooks};
+use crate::model::cluster::{
+    ClusterSpec, DRAIN_FAILED_TAG, Droplet, DropletStatus, FailureClass, Member, Observation, OperationTag, elapsed,
+};
+use crate::model::policy::Refusal;
+
+/// The exit code by which the drain command says that jobs are still running: `EX_TEMPFAIL`.
+const BUSY: i32 = 75;
+
+/// The drain command may run this long, even if `clone.drain_timeout` is shorter.
+const SHORTEST_LIMIT: Duration = Duration::from_secs(60);
+
+pub async fn join(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), Stop> {
+    work.enter(Phase::Health);
+    // As the health check, one that cannot run is unknown. That must not stop scaling, and it blocks a release.
+    run_check(work, droplet, IfUnrunnable::Pass).await
+}
+
+/// Returns true if deleting this droplet could interrupt a job.
+fn may_have_jobs(work: &DropletWork<'_>, droplet: &Droplet) -> bool {
+    let has_run = droplet.status != DropletStatus::New && !droplet.is_off();
+    has_run && !droplet.is_reported_idle(work.run.cloud.clock().now())
+}
+
+/// Returns true if the drain command has to report this droplet idle first. Without one, only a person can have asked for its removal.
+fn must_drain(work: &DropletWork<'_>, droplet: &Droplet) -> bool {
+    may_have_jobs(work, droplet) && (!work.run.spec.lacks_drain() || droplet.finishing().is_some())
+}
+
+/// Fails if stopping this droplet could interrupt a job. Without a drain command, only a requested removal may do that.
+pub async fn require_idle(work: &DropletWork<'_>, clone: &TaggedClone, droplet: &Droplet) -> Result<(), Stop> {
+    // It could take a job between this check and the request. One that is overdue is not waited for.
+    let age = elapsed(clone.since.min(droplet.created_at), work.run.cloud.clock().now());
+    let is_booting = droplet.status == DropletStatus::New && age < work.run.spec.timing.boot;
+    if is_booting {
+        let text = format!("{} is still booting, and can take jobs at any moment", droplet.name);
+        return Err(Stop::failed(FailureClass::Changed, text));
+    }
+    let is_undone = droplet.pending().is_some() && droplet.draining().is_none();
+    let may_work = must_drain(work, droplet) || (is_undone && may_have_jobs(work, droplet));
+    if may_work || was_restarted(work, droplet).await? || has_booted_meanwhile(work, clone, droplet).await? {
+        return Err(Stop::failed(FailureClass::Changed, format!("{} may have jobs by now", droplet.name)));
+    }
+    Ok(())
+}
+
+/// Reads a finishing clone again after its actions, which can take long. Refuses if a person has kept it meanwhile.
+async fn has_booted_meanwhile(work: &DropletWork<'_>, clone: &TaggedClone, droplet: &Droplet) -> Result<bool, Stop> {
+    if droplet.finishing().is_none() {
+        return Ok(false);
+    }
+    Ok(clone.check_removable(work).await?.is_some_and(|current| droplet.is_off() && !current.is_off()))
+}
+
+/// Returns true if a droplet is booting, or may have booted since it was reported idle. Its workers then run again.
+async fn was_restarted(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, Stop> {
+    let Some(report) = droplet.draining().filter(|_| droplet.finishing().is_some()) else { return Ok(false) };
+    let actions = work.read(|| work.run.cloud.actions(droplet.id)).await?.unwrap_or_default();
+    let is_restart = |action: &DropletAction| match action.kind.as_str() {
+        "shutdown" => false,
+        "power_on" | "power_cycle" | "reboot" if action.status == ActionStatus::InProgress => true,
+        // A droplet can still answer in the first seconds of a reboot.
+        _ => !droplet.is_off() && action.completed_at.unwrap_or(action.started_at) >= report.at,
+    };
+    Ok(actions.iter().any(is_restart))
+}
+
+/// Marks a clone as finishing instead of removing it. Returns `None` if the removal can go on now.
+pub async fn postpone(removal: &Removal<'_>) -> Result<Option<Done>, Stop> {
+    let Removal { work, clone, terms, .. } = *removal;
+    let Some(droplet) = work.read_droplet(clone.id).await? else { return Ok(None) };
+    let is_marked = droplet.finishing().is_some();
+    // The undoing of an addition can be interrupted while the clone has both tags.
+    let is_postponed = must_drain(work, &droplet)
+        || (is_marked && droplet.draining().is_none())
+        || was_restarted(work, &droplet).await?;
+    if !is_postponed {
+        return Ok(None);
+    }
+    let has_failed = match clone.require_removable(work.run, &droplet) {
+        // The rest of the removal takes its tag away.
+        Err(_) if terms.is_resumed && !is_marked => return Ok(None),
+        Err(refusal) if !is_marked => return Err(refusal.into()),
+        _ if terms.is_resumed => false,
+        _ => {
+            let seen = removal.read_if_spare().await?;
+            seen.member(clone.id).is_some_and(|member| last_words::has_failed(member, &seen, &work.run.spec))
+        }
+    };
+    mark_finishing(work, &droplet).await?;
+    if has_failed {
+        last_words::keep(work, &droplet).await;
+    }
+    Ok(Some(Done::new(&clone.name, FINISHING)))
+}
+
+/// Marks a new clone as finishing instead of deleting it. It takes jobs as soon as it has booted, even if it fails its check.
+pub async fn postpone_undoing(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, Stop> {
+    if !may_have_jobs(work, droplet) {
+        return Ok(false);
+    }
+    if work.run.spec.lacks_drain() {
+        return Err(Refusal::NoDrainCommand.into());
+    }
+    mark_finishing(work, droplet).await?;
+    last_words::keep(work, droplet).await;
+    Ok(true)
+}
+
+/// Gives a clone the finishing tag, in place of those of other operations. Waits until lists show that, because the next removal
+/// must not count on this clone.
+async fn mark_finishing(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), Stop> {
+    work.enter(Phase::Mark);
+    if droplet.finishing().is_none() {
+        // It is left from a removal that a person has ended.
+        if droplet.has_tag(DRAIN_FAILED_TAG) {
+            work.untag(DRAIN_FAILED_TAG, droplet.id).await?;
+        }
+        work.tag(&work.run.operation_tag(work.index).finishing(), droplet.id).await?;
+    }
+    work.set_remains(Some(Remains::Visible));
+    let is_other = |tag: &&String| OperationTag::is_unfinished(tag) && OperationTag::parse_finishing(tag).is_none();
+    for tag in droplet.tags.iter().filter(is_other) {
+        work.untag(tag, droplet.id).await?;
+    }
+    let is_listed = |seen: &Observation| seen.member(droplet.id).is_none_or(Member::is_finishing);
+    work.read_cluster_until(|seen| {
+        is_listed(seen) || seen.droplet(droplet.id).is_some_and(|it| it.is_reported_idle(seen.at))
+    })
+    .await
+    .map(drop)
+}
+
+/// What the drain command says about a clone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DrainAnswer {
+    /// It can be removed.
+    Idle,
+    /// It has to be asked again.
+    Busy,
+    Failed(HookError),
+}
+
+/// Runs the drain command for a finishing clone once, and stores its answer as a tag. This needs no lock: the removal checks everything
+/// again.
+pub async fn ask_if_idle(
+    cloud: &dyn DynCloud,
+    spec: &ClusterSpec,
+    droplet: &Droplet,
+) -> Result<DrainAnswer, CloudError> {
+    // Powering it off is how a person gives its jobs up.
+    let answer = if droplet.is_off() { Ok(()) } else { drain_despite_one_fault(&*cloud.hooks(), spec, droplet).await };
+    let had_failed = droplet.has_tag(DRAIN_FAILED_TAG);
+    match answer {
+        Ok(()) => report_idle(cloud, spec, droplet).await,
+        Err(HookError::Failed { code: Some(BUSY), .. }) if had_failed => {
+            cloud.untag_droplet(DRAIN_FAILED_TAG, droplet.id).await?;
+            Ok(DrainAnswer::Busy)
+        }
+        // The time in the finishing tag shows a timeout.
+        Err(HookError::Failed { code: Some(BUSY), .. } | HookError::TimedOut) => Ok(DrainAnswer::Busy),
+        Err(HookError::LoginPaused(_)) if !had_failed => Ok(DrainAnswer::Busy),
+        Err(error) => {
+            if !had_failed {
+                cloud.add_tag(DRAIN_FAILED_TAG, droplet.id).await?;
+            }
+            Ok(DrainAnswer::Failed(error))
+        }
+    }
+}
+
+async fn drain_despite_one_fault(hooks: &dyn Hooks, spec: &ClusterSpec, droplet: &Droplet) -> Result<(), HookError> {
+    match drain(hooks, spec, droplet).await {
+        Err(first) if first.is_of_connection() => drain(hooks, spec, droplet)
+            .await
+            .map_err(|error| if let HookError::LoginPaused(_) = error { first } else { error }),
+        answer => answer,
+    }
+}
+
+/// While `clone.prepare` runs, the droplet counts as busy: it would be idle only until that starts its workers.
+async fn drain(hooks: &dyn Hooks, spec: &ClusterSpec, droplet: &Droplet) -> Result<(), HookError> {
+    if let Some(addition) = droplet.preparing()
+        && hooks.is_running(droplet, &addition.nonce).await?
+    {
+        return Err(HookError::Failed { code: Some(BUSY), text: "`clone.prepare` is still running".to_owned() });
+    }
+    hooks.run_for(CloneCall::drain(hooks, spec, droplet, spec.clone.drain_timeout.max(SHORTEST_LIMIT))).await.result
+}
+
+async fn report_idle(cloud: &dyn DynCloud, spec: &ClusterSpec, asked: &Droplet) -> Result<DrainAnswer, CloudError> {
+    // A restart during the next request must count as later than the report.
+    let answered_at = cloud.clock().now();
+    // The command may have run for hours.
+    let droplet = cloud.droplet(asked.id).await?;
+    let is_unchanged = (droplet.finishing(), droplet.preparing()) == (asked.finishing(), asked.preparing())
+        && (droplet.is_off() || !asked.is_off())
+        && !droplet.is_kept(spec);
+    let Some(operation) = droplet.finishing().filter(|_| is_unchanged) else { return Ok(DrainAnswer::Busy) };
+    if droplet.draining().is_none() {
+        // A droplet that is off takes jobs again if it is powered on, so its report is dated as expired.
+        let at = if droplet.is_off() { Timestamp::UNIX_EPOCH } else { answered_at };
+        cloud.add_tag(&OperationTag { at, ..operation }.draining(), droplet.id).await?;
+    }
+    Ok(DrainAnswer::Idle)
+}

@@ -1,0 +1,79 @@
+//! Checks right before each step of a removal that the cluster can still spare the clone.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::deletion;
+use super::leave::Removal;
+use crate::control::scaling::result::Stop;
+use crate::control::scaling::run::lock;
+use crate::model::cluster::{ClusterSpec, Droplet, DropletStatus, Health, Member, Membership, Observation, elapsed};
+use crate::model::policy::Refusal;
+
+impl Removal<'_> {
+    /// Reads the cluster, and refuses if the clone is needed: others may have failed since the plan was made.
+    pub async fn read_if_spare(&self) -> Result<Arc<Observation>, Stop> {
+        let observation = self.work.read_cluster().await?;
+        self.check_minimum(&observation)?;
+        Ok(observation)
+    }
+
+    fn check_minimum(&self, observation: &Observation) -> Result<(), Refusal> {
+        let id = self.clone.id;
+        let Some(member) = observation.member(id) else { return Ok(()) };
+        if may_serve(member, observation, &self.work.run.spec) {
+            return self.check_others(observation);
+        }
+        let is_listed = observation.load_balancer.as_ref().is_some_and(|balancer| balancer.has(id));
+        if is_listed { self.check_mass_failure(observation) } else { Ok(()) }
+    }
+
+    /// Refuses unless enough healthy droplets serve without this one.
+    pub fn check_others(&self, observation: &Observation) -> Result<(), Refusal> {
+        let mut leaving = BTreeSet::from([self.clone.id]);
+        if self.terms.is_simultaneous {
+            leaving.extend(lock(&self.work.run.state).droplets());
+        }
+        let min = self.work.run.policy.in_force(observation).min;
+        if !observation.can_spare_all(&leaving, min) {
+            return Err(Refusal::AtMinimum { min });
+        }
+        self.check_mass_failure(observation)
+    }
+
+    fn check_mass_failure(&self, observation: &Observation) -> Result<(), Refusal> {
+        let failure = observation.mass_failure().filter(|_| !self.terms.despite_mass_failure);
+        failure.map_or(Ok(()), |failure| Err(Refusal::MassFailure(failure)))
+    }
+
+    /// Refuses if nothing serves by now, and a clone that an earlier operation has detached still could.
+    pub async fn check_last_resort(&self, droplet: &Droplet) -> Result<(), Stop> {
+        if droplet.status != DropletStatus::Active || droplet.pending().is_some() {
+            return Ok(());
+        }
+        let observation = self.work.read_cluster().await?;
+        if observation.serving().next().is_none() && !deletion::was_shut_down(self).await? {
+            return Err(Refusal::AtMinimum { min: self.work.run.policy.in_force(&observation).min }.into());
+        }
+        Ok(())
+    }
+}
+
+/// Returns true if a droplet is serving, or may start to at any moment.
+pub fn may_serve(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
+    let (droplet, balancer) = (&member.droplet, observation.load_balancer.as_ref());
+    // Lists are updated late, so the load balancer's own list counts as well.
+    let is_listed = balancer.is_some_and(|balancer| balancer.has(droplet.id));
+    let is_young = elapsed(droplet.created_at, observation.at) <= spec.timing.boot;
+    // A worker that cannot be reached has no such time until the fault has lasted. It may well be working.
+    let is_failing = member.health == Health::Unhealthy && (member.failing_since.is_some() || !spec.has_own_checks());
+    if is_failing || droplet.finishing().is_some() {
+        return false;
+    }
+    match (droplet.status, balancer.map(|balancer| &balancer.membership)) {
+        (DropletStatus::Active, _) => member.attached || is_listed,
+        (DropletStatus::New, Some(Membership::ByTag(tag))) => is_young && droplet.has_tag(tag),
+        (DropletStatus::New, _) => is_young && is_listed,
+        _ => false,
+    }
+}

@@ -1,0 +1,124 @@
+//! Takes a droplet out of the load balancer without removing it, and puts it back. Scaling down first removes clones that get no
+//! requests, so a clone that stays outside is protected.
+
+use super::balancer::{self, HealthResults};
+use crate::control::scaling::Phase;
+use crate::control::scaling::result::{Achievement, Done, DropletResult, Stop};
+use crate::control::scaling::run::DropletWork;
+use crate::model::cluster::{
+    ClusterSpec, DETACHED_TAG, Droplet, DropletId, Health, LoadBalancer, Member, Observation, PROTECT_TAG, RETIRED_TAG,
+    ROLLING_TAG, Role,
+};
+use crate::model::policy::Refusal;
+
+const DETACHED: Achievement = Achievement::new(["no longer gets requests"; 2]);
+const ATTACHED: Achievement = Achievement::new(["gets requests again", "get requests again"]);
+pub const STAYED_OUT: Achievement =
+    Achievement::new(["stays outside the load balancer", "stay outside the load balancer"]);
+
+/// Returns true if a droplet gets work, and is not known to fail it.
+pub fn answers(id: DropletId, observation: &Observation) -> bool {
+    // One that has lost the cluster's tag can still get requests.
+    let is_listed = observation.load_balancer.as_ref().is_some_and(|balancer| balancer.has(id));
+    let works = |member: &Member| member.is_active() && member.health != Health::Unhealthy;
+    observation.member(id).is_some_and(|member| works(member) && (member.attached || is_listed))
+}
+
+/// Refuses if the droplet is needed.
+pub fn check_minimum(id: DropletId, observation: &Observation, min: usize) -> Result<(), Refusal> {
+    if answers(id, observation) && !observation.can_spare(id, min) { Err(Refusal::AtMinimum { min }) } else { Ok(()) }
+}
+
+/// Returns true if the protection is ours to add, and to remove later.
+pub fn needs_protection(member: &Member, spec: &ClusterSpec) -> bool {
+    member.role == Role::Clone && !member.droplet.is_protected(spec)
+}
+
+/// Takes a droplet out until a person puts it back.
+pub async fn take_out(work: &DropletWork<'_>, member: &Member) -> DropletResult {
+    let droplet = &member.droplet;
+    work.enter(Phase::Mark);
+    protect_outside(work, member).await?;
+    work.enter(Phase::Detach);
+    // Others may have failed since the plan was made.
+    let observation = work.read_cluster().await?;
+    let min = work.run.policy.in_force(&observation).min;
+    if let Err(refusal) = check_minimum(droplet.id, &observation, min) {
+        if needs_protection(member, &work.run.spec) {
+            unprotect(work, droplet.id).await?;
+        }
+        return Err(refusal.into());
+    }
+    let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
+    balancer::detach(work, balancer, droplet.id).await?;
+    Ok(Done::new(&droplet.name, DETACHED))
+}
+
+/// Keeps scaling from removing a clone while it is outside the load balancer.
+pub async fn protect_outside(work: &DropletWork<'_>, member: &Member) -> Result<(), Stop> {
+    if needs_protection(member, &work.run.spec) {
+        // In this order, the protection is always known to be ours.
+        work.tag(DETACHED_TAG, member.droplet.id).await?;
+        work.tag(PROTECT_TAG, member.droplet.id).await?;
+    }
+    Ok(())
+}
+
+/// Ends the protection of a clone that was taken out.
+async fn unprotect(work: &DropletWork<'_>, id: DropletId) -> Result<(), Stop> {
+    for tag in [PROTECT_TAG, DETACHED_TAG] {
+        work.untag(tag, id).await?;
+    }
+    Ok(())
+}
+
+/// Puts a droplet behind the load balancer, removes the tags that kept it outside, and waits until it is healthy.
+pub async fn put_back(
+    work: &DropletWork<'_>,
+    observation: &Observation,
+    member: &Member,
+    results: HealthResults,
+) -> DropletResult {
+    let (droplet, spec) = (&member.droplet, &work.run.spec);
+    let balancer = observation.require_load_balancer(spec).map_err(Refusal::from)?;
+    work.enter(Phase::Attach);
+    if !droplet.has_tag(&spec.tag) {
+        work.tag(&spec.tag, droplet.id).await?;
+    }
+    balancer::attach(work, balancer, droplet).await?;
+    work.enter(Phase::Cleanup);
+    if droplet.has_tag(DETACHED_TAG) {
+        unprotect(work, droplet.id).await?;
+    }
+    for tag in [RETIRED_TAG, ROLLING_TAG] {
+        if droplet.has_tag(tag) {
+            work.untag(tag, droplet.id).await?;
+        }
+    }
+    work.enter(Phase::Health);
+    let remark = balancer::wait_for_health(work, balancer, droplet, observation, results).await?;
+    Ok(Done::new(&droplet.name, ATTACHED).and(remark))
+}
+
+/// Takes a droplet out for a task, and lets its connections end. Any later operation puts it back.
+pub async fn start_rolling(work: &DropletWork<'_>, balancer: &LoadBalancer, id: DropletId) -> Result<(), Stop> {
+    work.enter(Phase::Detach);
+    work.tag(ROLLING_TAG, id).await?;
+    balancer::detach(work, balancer, id).await?;
+    work.enter(Phase::Drain);
+    work.wait(balancer::drain_time(work, Some(balancer))).await
+}
+
+/// Puts a droplet back, unless a person has decided otherwise meanwhile.
+pub async fn end_rolling(work: &DropletWork<'_>, member: &Member, results: HealthResults) -> DropletResult {
+    let (id, observation) = (member.droplet.id, work.read_cluster().await?);
+    // Lists may still show the tags that it had before it left.
+    let droplet = work.read_droplet(id).await?;
+    let current = droplet.map(|droplet| Member { droplet, ..member.clone() });
+    let is_meant_out = |droplet: &Droplet| droplet.has_tag(DETACHED_TAG);
+    if let Some(current) = current.filter(|now| now.is_active() && now.is_rolling() && !is_meant_out(&now.droplet)) {
+        return put_back(work, &observation, &current, results).await;
+    }
+    work.untag(ROLLING_TAG, id).await?;
+    Ok(Done::new(&member.droplet.name, STAYED_OUT).and(Some("it was changed meanwhile".to_owned())))
+}

@@ -1,0 +1,102 @@
+//! Takes a droplet out of service for a reboot, and brings it back. Its rebooting tag leads recovery to it.
+//!
+//! Earlier versions ignore that tag. Behind a load balancer, the droplet also has the rolling tag, by which `4f3f7fc` puts it back. A
+//! worker must not have it: that version could never remove it, and would stop scaling.
+
+use super::{Form, power};
+use crate::control::scaling::Phase;
+use crate::control::scaling::result::{Achievement, Done, DropletResult, HOW_TO_PUT_BACK, Stop};
+use crate::control::scaling::run::{DropletWork, Remains};
+use crate::model::cluster::{
+    DETACHED_TAG, Droplet, DropletId, FailureClass, Member, Observation, REBOOTING_TAG, RETIRED_TAG, ROLLING_TAG,
+};
+
+const BACK: Achievement = Achievement::new(["is back in service", "are back in service"]);
+const PUT_BACK: Achievement = Achievement::new(["was put back", "were put back"]);
+const LEFT_ALONE: Achievement = Achievement::new([
+    "was powered off, taken out or deleted meanwhile",
+    "were powered off, taken out or deleted meanwhile",
+]);
+
+/// What is known about a droplet that returns.
+#[derive(Debug, Clone, Copy)]
+pub enum Comeback {
+    /// It may have booted, so it has to pass the health check again. Then this is achieved.
+    Booted(Achievement),
+    /// Like `Booted`, after an earlier attempt. If it cannot be powered on now, it is left to a person: recovery would hold up all scaling.
+    Recovered,
+    /// The reboot was cancelled or has failed. A droplet that hangs would only delay that news.
+    Unchanged,
+}
+
+pub async fn take_out(work: &DropletWork<'_>, id: DropletId, observation: &Observation) -> Result<(), Stop> {
+    work.set_remains(Some(Remains::Visible));
+    work.tag(REBOOTING_TAG, id).await?;
+    Form::of(&work.run.spec).step_out(work, id, observation).await
+}
+
+/// Brings a droplet back, and removes its tags. They stay if another attempt could help.
+pub async fn bring_back(work: &DropletWork<'_>, droplet: &Droplet, comeback: Comeback) -> DropletResult {
+    let result = match rejoin(work, droplet, comeback).await {
+        // A late response may have hidden that it is off.
+        Err(stop @ Stop::Failed { class: FailureClass::Health, .. }) if is_off(work, droplet.id).await == Ok(false) => {
+            Err(stop)
+        }
+        Err(stop @ Stop::Failed { class: FailureClass::Boot | FailureClass::Refused, .. })
+            if matches!(comeback, Comeback::Recovered) && is_off(work, droplet.id).await == Ok(true) =>
+        {
+            Err(stop.and(&format!("{} stays out of service", droplet.name)))
+        }
+        Err(stop) => return Err(stop.and(HOW_TO_PUT_BACK)),
+        done => done,
+    };
+    remove_tags(work, droplet.id).await.map_err(|stop| stop.and(HOW_TO_PUT_BACK))?;
+    result
+}
+
+/// Brings a droplet back after its operation was interrupted. The reboot is never repeated.
+pub async fn recover(work: &DropletWork<'_>, member: &Member) -> DropletResult {
+    let droplet = &member.droplet;
+    // An earlier version has ignored the tag, or has put the droplet back before a person took it out.
+    let has_left_again = member.stage().is_detached() && !droplet.has_tag(ROLLING_TAG);
+    if has_left_again || [DETACHED_TAG, RETIRED_TAG].iter().any(|tag| droplet.has_tag(tag)) {
+        return remove_tags(work, droplet.id).await.map(|()| Done::new(&droplet.name, LEFT_ALONE));
+    }
+    work.enter(Phase::Boot);
+    power::wait_for_reboot(work, droplet.id).await?;
+    bring_back(work, droplet, Comeback::Recovered).await
+}
+
+async fn rejoin(work: &DropletWork<'_>, droplet: &Droplet, comeback: Comeback) -> DropletResult {
+    let (form, name) = (Form::of(&work.run.spec), &droplet.name);
+    let Some(droplet) = power::ensure_on(work, droplet.id).await? else { return Ok(Done::new(name, LEFT_ALONE)) };
+    let observation = work.read_cluster().await?;
+    form.step_in(work, droplet.id, &observation).await?;
+    let what = match comeback {
+        Comeback::Booted(what) => what,
+        Comeback::Recovered => BACK,
+        Comeback::Unchanged => return Ok(Done::new(name, PUT_BACK)),
+    };
+    Ok(Done::new(name, what).and(form.check_anew(work, &droplet, &observation).await?))
+}
+
+async fn is_off(work: &DropletWork<'_>, id: DropletId) -> Result<bool, Stop> {
+    Ok(work.read_droplet(id).await?.is_some_and(|droplet| droplet.is_off()))
+}
+
+async fn remove_tags(work: &DropletWork<'_>, id: DropletId) -> Result<(), Stop> {
+    work.enter(Phase::Cleanup);
+    for tag in tags(Form::of(&work.run.spec)).iter().rev() {
+        work.untag(tag, id).await?;
+    }
+    work.set_remains(None);
+    Ok(())
+}
+
+/// The tags of a droplet that is out of service, in the order in which it gets them.
+pub fn tags(form: Form) -> &'static [&'static str] {
+    match form {
+        Form::Balancer => &[REBOOTING_TAG, ROLLING_TAG],
+        Form::Jobs => &[REBOOTING_TAG],
+    }
+}

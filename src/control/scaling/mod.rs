@@ -1,0 +1,54 @@
+//! Adds and removes clones, and finishes operations that were interrupted. Each step has a deadline and can be undone. It is
+//! recorded as a tag before it starts, so that dropscale can finish it from any machine.
+//!
+//! An [`Operation`] is what is wanted, by whom and why. `operations` has a file for each kind, which plans it and composes it of the
+//! steps in `droplet`. `scaler` runs it from start to end, and `run` has what every running operation needs: the lock, and retried
+//! requests. `progress` is what is reported meanwhile, and `result` sums up the results. `adopt` takes over droplets that dropscale did
+//! not create.
+
+mod adopt;
+mod droplet;
+mod housekeeping;
+mod operation;
+mod operations;
+mod order;
+mod plan;
+mod progress;
+mod release_tags;
+mod result;
+mod run;
+mod scaler;
+
+pub use adopt::{AdoptError, adopt, check_adoptable, operation_tags};
+pub(crate) use droplet::jobs::{DrainAnswer, ask_if_idle};
+pub(crate) use housekeeping::delete_each_tag;
+pub use housekeeping::{expired_tags, has_recent_unused_tags, unused_tags};
+pub use operation::{Operation, OperationKind};
+pub(crate) use operations::deploy::SNAPSHOT_TIME;
+pub(crate) use operations::first_tags;
+pub(crate) use operations::pause::replaced_pause_tags;
+pub use operations::{
+    Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests, unfinished_clones,
+};
+#[doc(hidden)]
+pub use order::{Intent, Order};
+pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
+pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
+pub(crate) use result::Stop;
+pub(crate) use run::OutputRecorder;
+pub use run::Reporter;
+pub(crate) use run::lease::Lease;
+pub use run::lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
+pub(crate) use scaler::ClusterScaler;
+pub use scaler::Nonces;
+
+pub use crate::compat::{Scaler, delete_tags};
+#[doc(hidden)]
+pub use crate::model::findings::{
+    Finding, FindingGroup, FindingKey, FindingKind, Level, ReleaseFinding, findings, group_findings, other_limits,
+};
+pub use crate::model::policy::{NotRemovable, Refusal};
+pub use crate::model::release::Deployment;
+
+#[cfg(test)]
+pub(crate) mod tests;

@@ -1,0 +1,111 @@
+//! Puts a droplet back behind the load balancer, and waits until it is healthy. If it is not, it stays there: the load balancer sends it
+//! no requests until it passes its health check.
+
+use crate::control::scaling::droplet::balancer::HealthResults;
+use crate::control::scaling::droplet::outside;
+use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
+use crate::control::scaling::result::{DropletResult, Stop};
+use crate::control::scaling::run::Run;
+use crate::control::scaling::{Change, OperationKind, Phase, Plan};
+use crate::io::cloud::ApiRequest;
+use crate::model::cluster::{
+    ClusterSpec, DETACHED_TAG, Droplet, DropletId, LoadBalancer, MAX_MEMBERS_BY_ID, Member, Membership, PROTECT_TAG,
+    Problem, RETIRED_TAG, UNPREPARED_TAG, plural, short_list,
+};
+use crate::model::findings::attach_command;
+use crate::model::policy::{NotChanged, Refusal, ScalingAction};
+
+impl OperationKind {
+    /// Puts a droplet back behind the load balancer.
+    pub const ATTACH: &'static Self = &Self {
+        key: "attach",
+        name: "Attaching",
+        activity: "Putting a droplet behind the load balancer",
+        title: "Put behind the load balancer",
+        button: "put back",
+        questions: ["Put it back?", "Put them back?"],
+        direction: ScalingAction::Up,
+        is_scaling: false,
+        phases: &[Phase::Lock, Phase::Attach, Phase::Cleanup, Phase::Health],
+        request: |droplet| droplet.map(Change::Attach),
+    };
+}
+
+/// Plans to put this droplet back.
+pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
+    let PlanContext { observation, spec, .. } = *context;
+    let balancer = observation.require_load_balancer(spec)?;
+    let member = context.find_managed(id, |_| attach_command(balancer, id))?;
+    let droplet = &member.droplet;
+    let refuse = |why| Err(Refusal::NotChanged { name: droplet.name.clone(), why });
+    if member.is_off() {
+        return refuse(NotChanged::Off);
+    }
+    if droplet.has_tag(UNPREPARED_TAG) {
+        return Err(Problem::UnknownTag { tag: UNPREPARED_TAG.to_owned() }.into());
+    }
+    let is_listed = balancer.has(id);
+    if member.attached && is_listed && !droplet.has_tag(DETACHED_TAG) {
+        return refuse(NotChanged::Attached);
+    }
+    if balancer.membership == Membership::ById && !is_listed && balancer.members.len() >= MAX_MEMBERS_BY_ID {
+        return Err(Refusal::LoadBalancerFull { name: balancer.name.clone(), count: balancer.members.len() });
+    }
+    context.check_unlocked()?;
+    let text = format!("Put {} (id {id}) behind {}.", droplet.name, balancer.name);
+    let mut plan = context.plan_one(Change::Attach(id), member, text, requests(droplet, balancer, spec));
+    plan.warnings.extend(observation.warn_of_version(member));
+    Ok(plan)
+}
+
+/// Plans to put all clones back that something else than a person has taken out.
+pub fn plan_all(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
+    let PlanContext { observation, spec, .. } = *context;
+    let balancer = observation.require_load_balancer(spec)?;
+    let clones: Vec<&Member> =
+        observation.stray_clones(spec).filter(|clone| !clone.droplet.has_tag(UNPREPARED_TAG)).collect();
+    let first = plan(clones.first().ok_or(Refusal::NothingToAttach)?.droplet.id, context)?;
+    let names = |clones: &[&Member]| short_list(clones, |clone| clone.droplet.name.clone());
+    let outdated: Vec<&Member> = clones.iter().copied().filter(|clone| observation.is_outdated(clone, spec)).collect();
+    let warning = (!outdated.is_empty()).then(|| format!("{} will not serve the version in use", names(&outdated)));
+    Ok(Plan {
+        change: Change::AttachAll,
+        text: format!("Put {} ({}) behind {}.", plural(clones.len(), "clone"), names(&clones), balancer.name),
+        warnings: warning.into_iter().collect(),
+        requests: with_lock(clones.iter().flat_map(|clone| requests(&clone.droplet, balancer, spec))),
+        droplets: PlannedDroplets::Existing { clones: clones.into_iter().map(PlannedDroplet::new).collect() },
+        ..first
+    })
+}
+
+fn requests(droplet: &Droplet, balancer: &LoadBalancer, spec: &ClusterSpec) -> Vec<ApiRequest> {
+    let id = droplet.id;
+    let mut requests = Vec::new();
+    if !droplet.has_tag(&spec.tag) {
+        requests.push(ApiRequest::tag_droplet(&spec.tag, id));
+    }
+    match &balancer.membership {
+        Membership::ById => requests.push(ApiRequest::attach(&balancer.id, &[id])),
+        Membership::ByTag(tag) if !droplet.has_tag(tag) && *tag != spec.tag => {
+            requests.extend(ApiRequest::add_tag(tag, id));
+        }
+        Membership::ByTag(_) => {}
+    }
+    if droplet.has_tag(DETACHED_TAG) {
+        requests.extend([PROTECT_TAG, DETACHED_TAG].map(|tag| ApiRequest::untag_droplet(tag, id)));
+    }
+    requests.extend(droplet.has_tag(RETIRED_TAG).then(|| ApiRequest::untag_droplet(RETIRED_TAG, id)));
+    requests
+}
+
+impl Run {
+    /// Puts the planned droplets back.
+    pub async fn attach(&self) -> Result<Vec<DropletResult>, Stop> {
+        let (observation, planned) = self.lock_cluster().await?;
+        let observation = &*observation;
+        let all = self.work_on_planned(&planned, observation).into_iter().map(|(work, member)| async move {
+            work.end(outside::put_back(&work, observation, member, HealthResults::Any).await)
+        });
+        Ok(futures::future::join_all(all).await)
+    }
+}

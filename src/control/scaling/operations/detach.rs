@@ -1,0 +1,70 @@
+//! Takes a droplet out of the load balancer, for example to debug it. It keeps running.
+
+use crate::control::scaling::droplet::outside::{self, check_minimum, needs_protection};
+use crate::control::scaling::plan::PlanContext;
+use crate::control::scaling::result::{DropletResult, Stop};
+use crate::control::scaling::run::Run;
+use crate::control::scaling::{Change, OperationKind, Phase, Plan};
+use crate::io::cloud::ApiRequest;
+use crate::model::cluster::{DETACHED_TAG, DropletId, LoadBalancer, Membership, PROTECT_TAG, Role};
+use crate::model::policy::{NotChanged, Refusal, ScalingAction};
+
+impl OperationKind {
+    /// Takes a droplet out of the load balancer.
+    pub const DETACH: &'static Self = &Self {
+        key: "detach",
+        name: "Detaching",
+        activity: "Taking a droplet out of the load balancer",
+        title: "Take out of the load balancer",
+        button: "take out",
+        questions: ["Take it out?"; 2],
+        direction: ScalingAction::Down,
+        is_scaling: false,
+        phases: &[Phase::Lock, Phase::Mark, Phase::Detach],
+        request: |droplet| droplet.map(Change::Detach),
+    };
+}
+
+/// Plans to take this droplet out of the load balancer.
+pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
+    let PlanContext { observation, spec, policy, .. } = *context;
+    let balancer = observation.require_load_balancer(spec)?;
+    let member = context.find_managed(id, |_| command(balancer, id))?;
+    context.check_may_leave(member)?;
+    if !member.attached && !balancer.has(id) {
+        return Err(Refusal::NotChanged { name: member.droplet.name.clone(), why: NotChanged::Detached });
+    }
+    check_minimum(id, observation, policy.min)?;
+    context.check_unlocked()?;
+    let name = &member.droplet.name;
+    let protection = if member.role == Role::Clone { " dropscale does not remove it meanwhile." } else { "" };
+    let mut text =
+        format!("Take {name} (id {id}) out of {}. It keeps running and is still billed.{protection}", balancer.name);
+    if !observation.may_run_rejected(member) {
+        text = format!("{text} To put it back, run `dropscale attach {name}`.");
+    }
+    let protect = needs_protection(member, context.spec).then_some([DETACHED_TAG, PROTECT_TAG]);
+    let protect = protect.into_iter().flatten().flat_map(|tag| ApiRequest::add_tag(tag, id));
+    Ok(context.plan_one(Change::Detach(id), member, text, protect.chain([request(balancer, id)]).collect()))
+}
+
+pub fn request(balancer: &LoadBalancer, id: DropletId) -> ApiRequest {
+    match &balancer.membership {
+        Membership::ById => ApiRequest::detach(&balancer.id, &[id]),
+        Membership::ByTag(tag) => ApiRequest::untag_droplet(tag, id),
+    }
+}
+
+pub fn command(balancer: &LoadBalancer, id: DropletId) -> String {
+    match &balancer.membership {
+        Membership::ById => format!("doctl compute load-balancer remove-droplets {} --droplet-ids {id}", balancer.id),
+        Membership::ByTag(tag) => format!("doctl compute droplet untag {id} --tag-name {tag}"),
+    }
+}
+
+impl Run {
+    /// Takes the planned droplet out of the load balancer.
+    pub async fn detach(&self) -> Result<Vec<DropletResult>, Stop> {
+        self.work_on_one(async |work, _, member| outside::take_out(work, member).await).await
+    }
+}

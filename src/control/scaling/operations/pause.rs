@@ -1,0 +1,82 @@
+//! Pauses autoscaling on every machine, or ends the pause. Like other limits, this needs no lock.
+
+use crate::control::scaling::plan::PlanContext;
+use crate::control::scaling::result::{Done, DropletResult, Stop};
+use crate::control::scaling::run::Run;
+use crate::control::scaling::{Change, OperationKind, Phase, Plan};
+use crate::io::cloud::{ApiRequest, DynCloud};
+use crate::model::cluster::{Observation, Pause};
+use crate::model::policy::{Refusal, ScalingAction};
+
+impl OperationKind {
+    pub(crate) const PAUSE: &'static Self = &Self {
+        key: "pause",
+        name: "Pause",
+        activity: "Pausing autoscaling",
+        title: "Pause autoscaling",
+        button: "pause",
+        questions: ["Pause it?"; 2],
+        direction: ScalingAction::NoChange,
+        is_scaling: false,
+        phases: &[Phase::Cleanup],
+        request: |_| None,
+    };
+
+    pub(crate) const RESUME: &'static Self = &Self {
+        key: "resume",
+        name: "End of the pause",
+        activity: "Ending the pause",
+        title: "End the pause",
+        button: "end it",
+        questions: ["End it?"; 2],
+        ..*Self::PAUSE
+    };
+}
+
+/// Returns the tags that this pause replaces, including expired and lost ones.
+pub fn replaced_pause_tags(pause: Option<Pause>, observation: &Observation, prefix: &str) -> Vec<String> {
+    let all = observation.pauses.iter().chain(&observation.lost.pauses).map(|other| other.tag(prefix));
+    all.filter(|tag| pause.is_none_or(|pause| pause.tag(prefix) != *tag)).collect()
+}
+
+/// Plans to start this pause, or to end the one that applies.
+pub fn plan(pause: Option<Pause>, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
+    let PlanContext { observation, spec, policy, .. } = *context;
+    let base = observation.require_base(spec)?;
+    let text = match pause {
+        Some(pause) => {
+            let until = policy.schedule.format(pause.until);
+            format!("No machine scales or releases cluster {} by itself until {until}.", spec.name)
+        }
+        None if observation.pause().is_none() => format!("Autoscaling of cluster {} is not paused.", spec.name),
+        None => format!("Machines on which autoscaling is on scale cluster {} again.", spec.name),
+    };
+    let new = pause.iter().flat_map(|pause| ApiRequest::add_tag(&pause.tag(&spec.clone_prefix), base.droplet.id));
+    let old = replaced_pause_tags(pause, observation, &spec.clone_prefix);
+    let requests = new.chain(old.iter().map(|tag| ApiRequest::delete_tag(tag))).collect();
+    // `Change` cannot express a pause. This is the nearest one that is harmless.
+    Ok(Plan { requests, ..context.plan_one(Change::Recover, base, text, Vec::new()) })
+}
+
+impl Run {
+    /// Writes the pause to the base droplet, and deletes the earlier ones.
+    pub async fn pause(&self, pause: Option<Pause>) -> Result<Vec<DropletResult>, Stop> {
+        let (work, prefix) = (self.start(), &self.spec.clone_prefix);
+        work.enter(Phase::Cleanup);
+        let observation = work.read_cluster().await?;
+        let base = observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id;
+        if let Some(pause) = pause {
+            work.tag(&pause.tag(prefix), base).await?;
+        }
+        for old in replaced_pause_tags(pause, &observation, prefix) {
+            work.change(|| self.cloud.delete_tag(&old)).await?;
+        }
+        let text = match pause {
+            Some(pause) => {
+                format!("Autoscaling is paused until {} on every machine", self.policy.schedule.format(pause.until))
+            }
+            None => "Autoscaling is no longer paused".to_owned(),
+        };
+        Ok(vec![work.end(Ok(Done::sentence(text)))])
+    }
+}

@@ -1,0 +1,50 @@
+//! Powers a droplet on. If it is behind the load balancer, this waits until it is healthy.
+
+use crate::control::scaling::droplet::{Form, power};
+use crate::control::scaling::plan::PlanContext;
+use crate::control::scaling::result::{Achievement, Done, DropletResult, Stop};
+use crate::control::scaling::run::Run;
+use crate::control::scaling::{Change, OperationKind, Phase, Plan};
+use crate::io::cloud::ApiRequest;
+use crate::model::cluster::DropletId;
+use crate::model::findings::power_on_command;
+use crate::model::policy::{NotChanged, Refusal, ScalingAction};
+
+impl OperationKind {
+    pub const POWER_ON: &'static Self = &Self {
+        key: "power_on",
+        name: "Power-on",
+        activity: "Powering a droplet on",
+        title: "Power on",
+        button: "power on",
+        questions: ["Power it on?"; 2],
+        direction: ScalingAction::Up,
+        is_scaling: false,
+        phases: &[Phase::Lock, Phase::Boot, Phase::Health],
+        request: |droplet| droplet.map(Change::PowerOn),
+    };
+}
+
+const ON: Achievement = Achievement::new(["is on"; 2]);
+
+pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
+    let member = context.find_managed(id, |_| power_on_command(id))?;
+    if !member.is_off() {
+        return Err(Refusal::NotChanged { name: member.droplet.name.clone(), why: NotChanged::On });
+    }
+    context.check_unlocked()?;
+    let text = format!("Power {} (id {id}) on. It was billed while it was off, too.", member.droplet.name);
+    let mut plan = context.plan_one(Change::PowerOn(id), member, text, vec![ApiRequest::power_on(id)]);
+    plan.warnings.extend(context.observation.warn_of_version(member));
+    Ok(plan)
+}
+
+impl Run {
+    pub async fn power_on(&self) -> Result<Vec<DropletResult>, Stop> {
+        self.work_on_one(async |work, observation, member| {
+            let active = power::power_on(work, &member.droplet).await?;
+            Ok(Done::new(&member.droplet.name, ON).and(Form::of(&self.spec).resume(work, &active, observation).await?))
+        })
+        .await
+    }
+}

@@ -1,0 +1,166 @@
+//! Reboots a droplet while it gets no requests, and waits until it is healthy again.
+
+use crate::control::scaling::droplet::rebooting::{self, Comeback};
+use crate::control::scaling::droplet::{Form, outside, power};
+use crate::control::scaling::plan::PlanContext;
+use crate::control::scaling::result::{Achievement, Done, DropletResult, HOW_TO_PUT_BACK, Stop};
+use crate::control::scaling::run::{DropletWork, Run};
+use crate::control::scaling::{Change, OperationKind, Phase, Plan};
+use crate::io::cloud::{ApiRequest, RebootMethod};
+use crate::model::cluster::{Droplet, DropletId, FailureClass, LoadBalancer, Member, Membership, Observation};
+use crate::model::policy::{NotChanged, NotReleased, Refusal, ScalingAction};
+
+impl OperationKind {
+    pub(crate) const REBOOT: &'static Self = &Self {
+        key: "reboot",
+        name: "Reboot",
+        activity: "Rebooting a droplet",
+        title: "Reboot",
+        button: "reboot",
+        questions: ["Reboot it?"; 2],
+        direction: ScalingAction::NoChange,
+        is_scaling: false,
+        phases: &[Phase::Lock, Phase::Detach, Phase::Drain, Phase::Boot, Phase::Attach, Phase::Health],
+        request: |_| None,
+    };
+
+    pub(crate) const POWER_CYCLE: &'static Self = &Self {
+        key: "power_cycle",
+        name: "Power cycle",
+        activity: "Power-cycling a droplet",
+        title: "Cut the power",
+        button: "cut the power",
+        questions: ["Cut its power?"; 2],
+        ..*Self::REBOOT
+    };
+}
+
+const REBOOTED: Achievement = Achievement::new(["was rebooted and is back in service"; 2]);
+const REBOOTED_OUTSIDE: Achievement = Achievement::new(["was rebooted and stays out of service"; 2]);
+
+pub fn plan(id: DropletId, method: RebootMethod, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
+    let PlanContext { observation, spec, policy, .. } = *context;
+    let doctl = |_: &Member| format!("doctl compute droplet-action {} {id}", method.action().replace('_', "-"));
+    let member = context.find_managed(id, doctl)?;
+    let name = &member.droplet.name;
+    observation.require_intake(spec)?;
+    // After an interrupted reboot, recovery powers it on first.
+    if member.is_off() && !member.is_rolling() {
+        return Err(Refusal::NotChanged { name: name.clone(), why: NotChanged::Off });
+    }
+    // Its errors could reject the version, and then it would be deleted.
+    if observation.releasing.is_some() {
+        return Err(Refusal::NotReleased(NotReleased::Running));
+    }
+    let is_in_service = is_in_service(member, observation);
+    if is_in_service {
+        context.check_may_leave(member)?;
+    }
+    if outside::answers(id, observation) {
+        check_spare(&member.droplet, observation, policy.min)?;
+    }
+    context.check_unlocked()?;
+
+    let (form, balancer) = (Form::of(spec), observation.load_balancer.as_ref());
+    let course = match balancer.filter(|_| is_in_service) {
+        Some(balancer) => format!("It leaves {} first, and returns afterwards.", balancer.name),
+        None if is_in_service => "It takes jobs again as soon as it has booted.".to_owned(),
+        None => "It is out of service, and stays so.".to_owned(),
+    };
+    let is_hard = method == RebootMethod::PowerCycle;
+    let text = format!("{} {name} (id {id}). {course}", if is_hard { "Power-cycle" } else { "Reboot" });
+    let warnings = [
+        is_hard.then(|| "cutting the power loses data that is not on disk yet".to_owned()),
+        matches!(form, Form::Jobs).then(|| "it is not drained first, so running jobs are interrupted".to_owned()),
+        observation.mass_failure().map(|failure| failure.to_string()),
+    ];
+    let tags = if is_in_service { rebooting::tags(form) } else { &[] };
+    let requests = requests(id, method, tags, balancer.filter(|_| is_in_service));
+    // `Change` cannot express a reboot. This is the nearest one that is harmless.
+    let plan = context.plan_one(Change::PowerOn(id), member, text, requests);
+    Ok(Plan { warnings: warnings.into_iter().flatten().collect(), ..plan })
+}
+
+fn requests(id: DropletId, method: RebootMethod, tags: &[&str], balancer: Option<&LoadBalancer>) -> Vec<ApiRequest> {
+    let mut requests: Vec<ApiRequest> = tags.iter().flat_map(|tag| ApiRequest::add_tag(tag, id)).collect();
+    requests.extend(balancer.map(|balancer| super::detach::request(balancer, id)));
+    requests.push(ApiRequest::reboot(id, method));
+    requests.extend(balancer.into_iter().flat_map(|balancer| match &balancer.membership {
+        Membership::ById => vec![ApiRequest::attach(&balancer.id, &[id])],
+        Membership::ByTag(tag) => ApiRequest::add_tag(tag, id).into(),
+    }));
+    requests.extend(tags.iter().rev().map(|tag| ApiRequest::untag_droplet(tag, id)));
+    requests
+}
+
+/// Returns true if a droplet is meant to get work, whether it is healthy or not.
+fn is_in_service(member: &Member, observation: &Observation) -> bool {
+    let is_listed = observation.load_balancer.as_ref().is_some_and(|balancer| balancer.sends_to(&member.droplet));
+    member.attached || is_listed || member.is_rolling()
+}
+
+fn check_spare(droplet: &Droplet, observation: &Observation, min: usize) -> Result<(), Refusal> {
+    if observation.can_spare(droplet.id, min) {
+        return Ok(());
+    }
+    Err(Refusal::NoneToSpare { droplets: droplet.name.clone(), min })
+}
+
+impl Run {
+    pub async fn reboot(&self, method: RebootMethod) -> Result<Vec<DropletResult>, Stop> {
+        self.work_on_one(async |work, observation, member| {
+            let (droplet, name) = (&member.droplet, &member.droplet.name);
+            let result = if is_in_service(member, observation) {
+                reboot_in_service(work, droplet, method, observation).await
+            } else {
+                reboot_outside(work, droplet, method).await
+            };
+            result.map_err(|stop| match stop {
+                Stop::Failed { class: FailureClass::Boot, .. } if method == RebootMethod::Graceful => {
+                    stop.and(&format!("To cut its power, run `dropscale reboot {name} --power-cycle`"))
+                }
+                other => other,
+            })
+        })
+        .await
+    }
+}
+
+async fn reboot_outside(work: &DropletWork<'_>, droplet: &Droplet, method: RebootMethod) -> DropletResult {
+    power::reboot(work, droplet, method).await?;
+    if power::ensure_on(work, droplet.id).await?.is_none() {
+        let text = format!("the reboot has ended. {} was powered off or deleted meanwhile", droplet.name);
+        return Err(Stop::failed(FailureClass::Changed, text));
+    }
+    Ok(Done::new(&droplet.name, REBOOTED_OUTSIDE))
+}
+
+async fn reboot_in_service(
+    work: &DropletWork<'_>,
+    droplet: &Droplet,
+    method: RebootMethod,
+    observation: &Observation,
+) -> DropletResult {
+    let reboot = async {
+        rebooting::take_out(work, droplet.id, observation).await?;
+        // The others may have failed while its connections ended.
+        if outside::answers(droplet.id, observation) {
+            let current = work.read_cluster().await?;
+            check_spare(droplet, &current, work.run.policy.in_force(&current).min)?;
+        }
+        power::reboot(work, droplet, method).await
+    };
+    if let Err(stop) = reboot.await {
+        return Err(match (stop, rebooting::bring_back(work, droplet, Comeback::Unchanged).await) {
+            (refused @ Stop::Refused(_), Ok(_)) => refused,
+            (stop, Ok(back)) => stop.and(&back.text()),
+            (stop, Err(_)) => stop.and(HOW_TO_PUT_BACK),
+        });
+    }
+    let rest = match rebooting::bring_back(work, droplet, Comeback::Booted(REBOOTED)).await {
+        Ok(done) if done.is(REBOOTED) => return Ok(done),
+        Ok(left_alone) => left_alone.text(),
+        Err(stop) => stop.text(),
+    };
+    Err(Stop::failed(FailureClass::Changed, format!("the reboot has ended. {rest}")))
+}

@@ -1,0 +1,118 @@
+//! Takes droplets out of the load balancer for a task, and puts them back. Meanwhile they have a tag, by which recovery finds them. Only
+//! this process knows the task, so it is never repeated.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+
+use futures::future::{self, BoxFuture};
+
+use crate::control::scaling::droplet::balancer::HealthResults;
+use crate::control::scaling::droplet::outside::{self, STAYED_OUT};
+use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets};
+use crate::control::scaling::result::{Done, DropletResult, Stop};
+use crate::control::scaling::run::{DropletWork, Run};
+use crate::control::scaling::{Change, OperationKind, Phase, Plan};
+use crate::model::cluster::{Droplet, DropletId, FailureClass, Member, Observation, ROLLING_TAG};
+use crate::model::policy::{Refusal, ScalingAction};
+use crate::model::release::droplet_names;
+
+impl OperationKind {
+    /// Runs a command on droplets while they get no requests.
+    pub const ROLL: &'static Self = &Self {
+        key: "run",
+        name: "Rolling command",
+        activity: "Running a command outside the load balancer",
+        title: "Run a command",
+        button: "run",
+        questions: ["Run it?"; 2],
+        direction: ScalingAction::NoChange,
+        is_scaling: false,
+        phases: &[Phase::Lock, Phase::Detach, Phase::Drain, Phase::Command, Phase::Attach, Phase::Health],
+        request: |_| None,
+    };
+}
+
+/// A task for some droplets.
+#[derive(Clone)]
+pub struct RollingTask {
+    /// The droplets, which leave the load balancer together.
+    pub droplets: Vec<DropletId>,
+    /// Runs it on one of them, and returns true if it has succeeded.
+    pub run: Arc<dyn Fn(Droplet) -> BoxFuture<'static, bool> + Send + Sync>,
+}
+
+impl fmt::Debug for RollingTask {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RollingTask").field("droplets", &self.droplets).finish_non_exhaustive()
+    }
+}
+
+impl PartialEq for RollingTask {
+    fn eq(&self, other: &Self) -> bool {
+        self.droplets == other.droplets && Arc::ptr_eq(&self.run, &other.run)
+    }
+}
+
+impl Eq for RollingTask {}
+
+/// Plans to take these droplets out.
+pub fn plan(task: &RollingTask, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
+    let PlanContext { observation, spec, policy, .. } = *context;
+    let (base, balancer) = (observation.require_base(spec)?, observation.require_load_balancer(spec)?);
+    let find = |id: &DropletId| context.find_managed(*id, |_| super::detach::command(balancer, *id));
+    let members = task.droplets.iter().map(find).collect::<Result<Vec<&Member>, Refusal>>()?;
+    members.iter().try_for_each(|member| context.check_may_leave(member))?;
+    let (ids, droplets): (BTreeSet<DropletId>, _) =
+        (task.droplets.iter().copied().collect(), droplet_names(&task.droplets, observation));
+    if members.iter().any(|member| member.serves()) && !observation.can_spare_all(&ids, policy.min) {
+        return Err(Refusal::NoneToSpare { droplets, min: policy.min });
+    }
+    context.check_unlocked()?;
+    let plan = context.plan_one(
+        Change::Roll(task.clone()),
+        base,
+        format!("Taking {droplets} out of {}", balancer.name),
+        Vec::new(),
+    );
+    Ok(Plan {
+        droplets: PlannedDroplets::Existing { clones: members.into_iter().map(PlannedDroplet::new).collect() },
+        ..plan
+    })
+}
+
+impl Run {
+    pub async fn roll(&self, task: &RollingTask) -> Result<Vec<DropletResult>, Stop> {
+        let (observation, planned) = self.lock_cluster().await?;
+        let observation = &*observation;
+        let all = self.work_on_planned(&planned, observation).into_iter();
+        Ok(future::join_all(
+            all.map(|(work, member)| async move { work.end(roll(&work, task, member, observation).await) }),
+        )
+        .await)
+    }
+}
+
+async fn roll(work: &DropletWork<'_>, task: &RollingTask, member: &Member, observation: &Observation) -> DropletResult {
+    let (id, name) = (member.droplet.id, &member.droplet.name);
+    let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
+    let was_attached = balancer.sends_to(&member.droplet);
+    if was_attached {
+        outside::start_rolling(work, balancer, id).await?;
+    }
+    work.enter(Phase::Command);
+    if !(task.run)(member.droplet.clone()).await {
+        // It may be broken in a way that the health check does not see.
+        outside::protect_outside(work, member).await?;
+        work.untag(ROLLING_TAG, id).await?;
+        let text = format!(
+            "the command failed on {name}, which stays outside the load balancer until you run `dropscale attach {name}`"
+        );
+        return Err(Stop::failed(FailureClass::Changed, text));
+    }
+    if !was_attached {
+        return Ok(Done::new(name, STAYED_OUT));
+    }
+    let done = outside::end_rolling(work, member, HealthResults::FromNow).await?;
+    if done.has_remark() { Err(Stop::failed(FailureClass::Health, done.text())) } else { Ok(done) }
+}

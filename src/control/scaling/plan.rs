@@ -1,0 +1,215 @@
+//! The plan of an operation, and what the kinds of operations check alike.
+
+use serde::Serialize;
+
+use super::Change;
+use crate::io::cloud::ApiRequest;
+use crate::model::cluster::{
+    ClusterSpec, Cost, DropletId, Member, Nonce, Observation, Price, Role, format_duration, plural, short_list,
+};
+use crate::model::policy::{NotChanged, Policy, Refusal};
+
+/// The start of a warning about tags that earlier versions cannot read.
+pub(super) const UPGRADE_OTHERS: &str = "upgrade older installations of dropscale that scale this cluster: they";
+
+/// The effect of an operation.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Plan {
+    /// The change to exactly these droplets, which is what a person confirms.
+    #[serde(skip)]
+    pub change: Change,
+    /// Describes the effect and the price, for a person who has to confirm it.
+    #[serde(skip)]
+    pub text: String,
+    /// The droplets that it works on.
+    #[serde(flatten)]
+    pub droplets: PlannedDroplets,
+    /// How many droplets the cluster will have.
+    pub count_after: usize,
+    /// Reasons to reconsider, such as a running cooldown.
+    pub warnings: Vec<String>,
+    /// The API requests that change something, in order.
+    pub requests: Vec<ApiRequest>,
+    /// The reason why there are fewer droplets than requested.
+    #[serde(skip)]
+    pub limit: Option<Refusal>,
+}
+
+/// The droplets that an operation works on, at least one.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+#[serde(untagged)]
+pub enum PlannedDroplets {
+    New {
+        names: Vec<String>,
+        size: String,
+        region: String,
+        /// The snapshot's name.
+        image: String,
+        /// The price of one clone, if known.
+        price: Option<Price>,
+    },
+    Existing {
+        /// In the order in which it works on them.
+        clones: Vec<PlannedDroplet>,
+    },
+}
+
+/// A droplet that an operation works on.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct PlannedDroplet {
+    pub droplet: DropletId,
+    pub name: String,
+    pub price: Option<Price>,
+}
+
+impl PlannedDroplet {
+    /// Plans to work on this member.
+    pub fn new(member: &Member) -> Self {
+        let droplet = &member.droplet;
+        Self { droplet: droplet.id, name: droplet.name.clone(), price: droplet.size.price }
+    }
+}
+
+impl Plan {
+    pub fn existing(&self) -> &[PlannedDroplet] {
+        if let PlannedDroplets::Existing { clones } = &self.droplets { clones } else { &[] }
+    }
+
+    /// Returns the names of the clones that are created.
+    pub fn new_names(&self) -> &[String] {
+        if let PlannedDroplets::New { names, .. } = &self.droplets { names } else { &[] }
+    }
+
+    /// Returns the number of droplets that it works on.
+    pub fn droplet_count(&self) -> usize {
+        self.existing().len() + self.new_names().len()
+    }
+}
+
+/// Options for planning an operation.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct PlanOptions<'a> {
+    /// The operation's own lock, which does not count as another operation.
+    pub own: Option<&'a Nonce>,
+    /// Turns the cooldown and a mass failure into warnings, because a person confirms the operation.
+    pub force: bool,
+}
+
+/// What a plan is based on.
+#[derive(Clone, Copy)]
+pub(super) struct PlanContext<'a> {
+    pub observation: &'a Observation,
+    pub spec: &'a ClusterSpec,
+    pub policy: &'a Policy,
+    pub options: PlanOptions<'a>,
+}
+
+impl<'a> PlanContext<'a> {
+    /// Refuses while another controller holds the lock, or may hold one that this version cannot read.
+    pub fn check_unlocked(&self) -> Result<(), Refusal> {
+        self.observation.require_known_tags()?;
+        let foreign = self.observation.live_locks().filter(|lock| Some(&lock.nonce) != self.options.own).last();
+        foreign.map_or(Ok(()), |lock| Err(Refusal::in_flight(lock, self.observation.at)))
+    }
+
+    /// Checks what scaling up and down have in common. Returns warnings.
+    pub fn check_scaling(&self) -> Result<Vec<String>, Refusal> {
+        let Self { observation, spec, policy, options } = self;
+        self.check_unlocked()?;
+        let mut warnings = Vec::new();
+        let unfinished: Vec<&str> = observation.unfinished().map(|member| member.droplet.name.as_str()).collect();
+        if !unfinished.is_empty() {
+            let names = short_list(&unfinished, |name| *name);
+            warnings.push(format!("an earlier operation is unfinished ({names}) and will be finished first"));
+        }
+        if let Some(remaining) = observation.cooldown(policy.scaling_interval) {
+            if !options.force {
+                return Err(Refusal::Cooldown { remaining });
+            }
+            let ago = format_duration(policy.scaling_interval.saturating_sub(remaining));
+            warnings.push(format!("the cluster was scaled {ago} ago and is still cooling down"));
+        }
+        if let Some(remaining) = observation.pause() {
+            let refusal = Refusal::Paused { remaining };
+            if !options.force {
+                return Err(refusal);
+            }
+            warnings.push(refusal.to_string());
+        }
+        if let Some((backoff, _)) = observation.backoff(&spec.timing) {
+            let which = match backoff.failures {
+                1 => "operation".to_owned(),
+                several => format!("{several} operations"),
+            };
+            warnings.push(format!("the last {which} failed: {}", backoff.class.describe()));
+        }
+        Ok(warnings)
+    }
+
+    /// Returns a droplet that a person wants to change. Others than the base droplet and our clones are refused with the command
+    /// that does the same.
+    pub fn find_managed(&self, id: DropletId, command: impl FnOnce(&Member) -> String) -> Result<&'a Member, Refusal> {
+        self.observation.require_base(self.spec)?;
+        let Some(member) = self.observation.member(id) else {
+            return Err(Refusal::NotChanged { name: format!("droplet {id}"), why: NotChanged::Unknown });
+        };
+        let why = match member.role {
+            Role::Guest => NotChanged::Guest { command: command(member) },
+            _ if member.is_unfinished() => NotChanged::Unfinished,
+            _ => return Ok(member),
+        };
+        Err(Refusal::NotChanged { name: member.droplet.name.clone(), why })
+    }
+
+    /// Refuses for the base droplet if it could only leave the load balancer by losing the cluster's tag.
+    pub fn check_may_leave(&self, member: &Member) -> Result<(), Refusal> {
+        if member.role == Role::Base && self.observation.leaves_by_tag(self.spec) {
+            let why = NotChanged::NeedsTag { tag: self.spec.tag.clone() };
+            return Err(Refusal::NotChanged { name: member.droplet.name.clone(), why });
+        }
+        Ok(())
+    }
+
+    /// Returns the plan to change one droplet, which changes neither the number of droplets nor the price.
+    pub fn plan_one(&self, change: Change, member: &Member, text: String, requests: Vec<ApiRequest>) -> Plan {
+        Plan {
+            change,
+            text,
+            droplets: PlannedDroplets::Existing { clones: vec![PlannedDroplet::new(member)] },
+            count_after: self.count_staying(),
+            warnings: Vec::new(),
+            requests: with_lock(requests),
+            limit: None,
+        }
+    }
+
+    /// Returns the droplets that are not being removed.
+    fn staying(&self) -> impl Iterator<Item = &Member> {
+        self.observation.members.iter().filter(|member| !member.is_draining())
+    }
+
+    pub fn count_staying(&self) -> usize {
+        self.staying().count()
+    }
+
+    /// Describes the cluster after a change by these prices. Without all prices the total cost is left out.
+    pub fn describe_total(&self, count_after: usize, sign: f64, change: Cost) -> String {
+        let droplets = plural(count_after, "droplet");
+        let before = Cost::sum(self.staying().map(|member| member.droplet.size.price));
+        if before.unknown + change.unknown > 0 {
+            return format!("The cluster will have {droplets}.");
+        }
+        format!("The cluster will have {droplets} for ${:.2}/mo.", before.monthly + sign * change.monthly)
+    }
+}
+
+/// Formats the price of a droplet.
+pub(super) fn format_price(price: Option<Price>) -> String {
+    price.map_or_else(|| "unknown".to_owned(), |price| format!("${:.2}/mo", price.monthly))
+}
+
+/// Adds the requests that lock the cluster and release the lock.
+pub(super) fn with_lock(changes: impl IntoIterator<Item = ApiRequest>) -> Vec<ApiRequest> {
+    let lock = ApiRequest::add_tag("<lock>", "<base>");
+    lock.into_iter().chain(changes).chain([ApiRequest::delete_tag("<lock>")]).collect()
+}

@@ -1,0 +1,245 @@
+//! The progress of an operation.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::OperationKind;
+use crate::model::cluster::{DropletId, Nonce, Timing};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Phase {
+    /// Locks the cluster and writes the marker.
+    Lock,
+    /// Up: requests the droplet.
+    Create,
+    /// Up: waits until it is active.
+    Boot,
+    /// Up: adds it to the load balancer.
+    Attach,
+    /// Up: waits until it passes the health check.
+    Health,
+    /// Down: tags the clone as draining.
+    Mark,
+    /// Down: removes it from the load balancer.
+    Detach,
+    /// Down: waits for its connections to end.
+    Drain,
+    /// Down: shuts it down.
+    Shutdown,
+    /// Down: deletes it and waits until it is gone.
+    Delete,
+    /// Deletes the tags of the operation.
+    Cleanup,
+    /// `run --rolling`: runs the command.
+    Command,
+}
+
+impl Phase {
+    /// Describes it in a few words, such as `booting`.
+    pub fn describe(self) -> &'static str {
+        match self {
+            Self::Lock => "locking the cluster",
+            Self::Create => "creating",
+            Self::Boot => "booting",
+            Self::Attach => "joining the load balancer",
+            Self::Health => "waiting for the health check",
+            Self::Mark => "marking as draining",
+            Self::Detach => "leaving the load balancer",
+            Self::Drain => "draining connections",
+            Self::Shutdown => "shutting down",
+            Self::Delete => "deleting",
+            Self::Cleanup => "cleaning up",
+            Self::Command => "running the command",
+        }
+    }
+
+    /// Returns the words for "completed" and "running", if the phase matters to people who watch an operation.
+    pub fn words(self) -> Option<(&'static str, &'static str)> {
+        match self {
+            Self::Create => Some(("created", "creating")),
+            Self::Boot => Some(("booted", "booting")),
+            Self::Attach => Some(("joined", "joining")),
+            Self::Health => Some(("healthy", "checking health")),
+            Self::Detach => Some(("detached", "detaching")),
+            Self::Drain => Some(("drained", "draining")),
+            Self::Shutdown => Some(("stopped", "stopping")),
+            Self::Delete => Some(("deleted", "deleting")),
+            Self::Lock | Self::Mark | Self::Cleanup | Self::Command => None,
+        }
+    }
+
+    /// The longest it may take.
+    pub fn deadline(self, timing: &Timing) -> Duration {
+        match self {
+            Self::Lock => timing.lock_settle * 10,
+            Self::Create => timing.create,
+            Self::Boot => timing.boot,
+            Self::Attach | Self::Detach | Self::Mark | Self::Cleanup | Self::Command => timing.attach,
+            Self::Health => timing.health_known(),
+            Self::Drain => timing.drain,
+            Self::Shutdown => timing.shutdown,
+            Self::Delete => timing.delete,
+        }
+    }
+
+    /// Its usual duration, for a progress display.
+    pub fn expected(self, timing: &Timing) -> Duration {
+        match self {
+            Self::Lock => timing.lock_settle * 2,
+            Self::Create => timing.step_poll,
+            Self::Boot => timing.boot / 6,
+            Self::Attach | Self::Detach => timing.attach / 20,
+            Self::Health => timing.health / 4,
+            Self::Mark | Self::Cleanup | Self::Command => timing.lock_settle,
+            Self::Drain => timing.drain,
+            Self::Shutdown => timing.shutdown / 4,
+            Self::Delete => timing.delete / 12,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct PhaseState {
+    pub phase: Phase,
+    pub started_at: Timestamp,
+    /// The end, unless it is still running.
+    pub ended_at: Option<Timestamp>,
+    /// A remark, such as the last error of a request that is being retried.
+    pub note: Option<String>,
+}
+
+/// The result of an operation, with a human-readable text.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase", tag = "outcome", content = "text")]
+pub enum Outcome {
+    Done(String),
+    /// It was not started, or undone on purpose.
+    Refused(String),
+    /// It failed. The text says what was undone and what remains.
+    Failed(String),
+}
+
+impl Outcome {
+    /// Turns a success into a refusal if a limit has allowed only a part of the request.
+    pub(crate) fn short_of(self, limit: Option<&str>) -> Self {
+        match (self, limit) {
+            (Self::Done(done), Some(limit)) => Self::Refused(format!("{done}; {limit}")),
+            (outcome, _) => outcome,
+        }
+    }
+
+    pub fn text(&self) -> &str {
+        match self {
+            Self::Done(text) | Self::Refused(text) | Self::Failed(text) => text,
+        }
+    }
+
+    /// Returns true if the operation succeeded.
+    pub fn is_done(&self) -> bool {
+        matches!(self, Self::Done(_))
+    }
+}
+
+/// The progress of an operation on one clone.
+#[derive(Debug, Clone, PartialEq, Default, Serialize)]
+pub struct CloneProgress {
+    /// The clone, once it exists.
+    pub droplet: Option<DropletId>,
+    /// Its name. `None` until the cluster is locked.
+    pub name: Option<String>,
+    /// The phases so far. The first one, [`Phase::Lock`], is the same for all clones.
+    pub phases: Vec<PhaseState>,
+    /// The result, once the work on this clone has ended.
+    pub outcome: Option<Outcome>,
+}
+
+impl CloneProgress {
+    pub fn current(&self) -> Option<&PhaseState> {
+        self.phases.last().filter(|phase| phase.ended_at.is_none())
+    }
+
+    /// Returns true if the operation has ended while DigitalOcean was still creating the clone.
+    pub fn is_left_to_cloud(&self) -> bool {
+        let is_booting = self.phases.last().is_some_and(|phase| phase.phase == Phase::Boot);
+        is_booting && self.outcome.as_ref().is_some_and(Outcome::is_done)
+    }
+
+    pub fn end_phase(&mut self, now: Timestamp) {
+        if let Some(last) = self.phases.last_mut().filter(|phase| phase.ended_at.is_none()) {
+            last.ended_at = Some(now);
+        }
+    }
+
+    /// Ends the running phase and starts the next one.
+    pub(super) fn enter(&mut self, phase: Phase, now: Timestamp) {
+        self.end_phase(now);
+        self.phases.push(PhaseState { phase, started_at: now, ended_at: None, note: None });
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct OperationState {
+    /// Its random id.
+    pub nonce: Nonce,
+    pub kind: &'static OperationKind,
+    /// The reason for it, human-readable.
+    pub reason: String,
+    pub started_at: Timestamp,
+    /// The clones it works on. Never empty: while the cluster is being locked, there is one without a name.
+    pub clones: Vec<CloneProgress>,
+    /// The result, unless it is still running.
+    pub outcome: Option<Outcome>,
+    /// The end, unless it is still running.
+    pub ended_at: Option<Timestamp>,
+}
+
+impl OperationState {
+    /// Returns true if it was refused before it worked on any droplet.
+    pub fn was_refused_at_start(&self) -> bool {
+        self.droplets().next().is_none() && matches!(self.outcome, Some(Outcome::Refused(_)))
+    }
+
+    /// The clone it is working on: of several, the first one that has not ended.
+    pub fn active(&self) -> Option<&CloneProgress> {
+        self.clones.iter().find(|clone| clone.current().is_some())
+    }
+
+    /// The running phase of the active clone.
+    pub fn current(&self) -> Option<&PhaseState> {
+        self.active()?.current()
+    }
+
+    pub fn droplets(&self) -> impl Iterator<Item = DropletId> {
+        self.clones.iter().filter_map(|clone| clone.droplet)
+    }
+
+    /// The clones whose creation takes so long that a later operation has to finish their addition.
+    pub fn left_to_cloud(&self) -> impl Iterator<Item = DropletId> {
+        self.clones
+            .iter()
+            .filter(|clone| self.kind.is_scaling && clone.is_left_to_cloud())
+            .filter_map(|clone| clone.droplet)
+    }
+
+    /// The workers that a scale-down has marked, and that a later operation removes after their last jobs.
+    pub(crate) fn left_finishing(&self) -> impl Iterator<Item = DropletId> {
+        let is_marked = |clone: &&CloneProgress| {
+            let is_done = clone.outcome.as_ref().is_some_and(Outcome::is_done);
+            is_done && clone.phases.last().is_some_and(|phase| phase.phase == Phase::Mark)
+        };
+        self.clones.iter().filter(|_| self.kind == OperationKind::DOWN).filter(is_marked).filter_map(|it| it.droplet)
+    }
+
+    /// The droplet, if it works on exactly one.
+    pub fn droplet(&self) -> Option<DropletId> {
+        if let [clone] = &*self.clones { clone.droplet } else { None }
+    }
+
+    /// The names of the clones, as far as they are known.
+    pub fn names(&self) -> Vec<&str> {
+        self.clones.iter().filter_map(|clone| clone.name.as_deref()).collect()
+    }
+}

@@ -1,0 +1,196 @@
+//! The results of an operation: one for each droplet, and their summary.
+
+use super::Outcome;
+use crate::io::cloud::CloudError;
+use crate::model::cluster::FailureClass;
+use crate::model::policy::Refusal;
+
+/// Tells the user how to finish an operation that was interrupted.
+pub(super) const HOW_TO_FINISH: &str =
+    "The next scaling operation will finish this. To finish it now, run `dropscale doctor --fix`";
+
+/// The same, for a droplet that stays.
+pub(super) const HOW_TO_PUT_BACK: &str = "The droplet may be out of service until the next scaling operation. To put it back now, \
+                                          run `dropscale doctor --fix`";
+
+/// The reason why the work on a clone, or a whole operation, ended early.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Stop {
+    /// On purpose. Nothing of it remains.
+    Refused(Refusal),
+    Failed {
+        /// The kind of failure, for the backoff.
+        class: FailureClass,
+        /// What failed and what remains, as a clause without a full stop at the end.
+        text: String,
+    },
+}
+
+impl Stop {
+    pub fn failed(class: FailureClass, text: impl Into<String>) -> Self {
+        Self::Failed { class, text: text.into() }
+    }
+
+    /// Adds what remains, as another sentence.
+    pub fn and(self, rest: &str) -> Self {
+        match self {
+            Self::Refused(refusal) => Self::failed(FailureClass::Changed, format!("{refusal}. {rest}")),
+            Self::Failed { class, text } => Self::failed(class, format!("{text}. {rest}")),
+        }
+    }
+
+    pub fn text(&self) -> String {
+        match self {
+            Self::Refused(refusal) => refusal.to_string(),
+            Self::Failed { text, .. } => text.clone(),
+        }
+    }
+}
+
+impl From<Refusal> for Stop {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<CloudError> for Stop {
+    fn from(error: CloudError) -> Self {
+        Self::Failed { class: error.failure_class(), text: error.explain() }
+    }
+}
+
+/// What an operation achieved on a droplet. The kinds of operations have the words for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Achievement {
+    /// The text after the name of one droplet, and after several names.
+    texts: [&'static str; 2],
+    /// False if there is still something to do.
+    is_complete: bool,
+}
+
+impl Achievement {
+    pub const fn new(texts: [&'static str; 2]) -> Self {
+        Self { texts, is_complete: true }
+    }
+
+    /// A later operation has to do the rest.
+    pub const fn unfinished(texts: [&'static str; 2]) -> Self {
+        Self { texts, is_complete: false }
+    }
+
+    fn describe(self, names: &[&str], version: Option<&String>) -> String {
+        let version = version.map(|version| format!(" with {version}")).unwrap_or_default();
+        format!("{}{version} {}", names.join(", "), self.texts[usize::from(names.len() > 1)]).trim_end().to_owned()
+    }
+}
+
+/// Something that was done to a droplet.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct Done {
+    name: String,
+    what: Achievement,
+    /// The droplet's version, in a release.
+    version: Option<String>,
+    /// Set if there is more to say than for the other droplets.
+    remark: Option<String>,
+}
+
+impl Done {
+    pub fn new(name: &str, what: Achievement) -> Self {
+        Self { name: name.to_owned(), what, version: None, remark: None }
+    }
+
+    /// Something that was done to the cluster.
+    pub fn sentence(text: String) -> Self {
+        Self { name: text, what: Achievement::new([""; 2]), version: None, remark: None }
+    }
+
+    /// Adds the droplet's version.
+    pub fn of(self, version: &str) -> Self {
+        Self { version: Some(version.to_owned()), ..self }
+    }
+
+    pub fn has_remark(&self) -> bool {
+        self.remark.is_some()
+    }
+
+    pub fn is(&self, what: Achievement) -> bool {
+        self.what == what
+    }
+
+    pub fn is_complete(&self) -> bool {
+        self.what.is_complete
+    }
+
+    pub fn and(self, remark: Option<String>) -> Self {
+        let remarks: Vec<String> = self.remark.into_iter().chain(remark).collect();
+        Self { remark: (!remarks.is_empty()).then(|| remarks.join("; ")), ..self }
+    }
+
+    pub fn text(&self) -> String {
+        let text = self.what.describe(&[&self.name], self.version.as_ref());
+        self.remark.as_ref().map_or_else(|| text.clone(), |remark| format!("{text} ({remark})"))
+    }
+}
+
+/// The result of the work on one droplet.
+pub(super) type DropletResult = Result<Done, Stop>;
+
+/// The result for a droplet or for an operation on several droplets: it is done only if everything is.
+pub(super) fn summarize<'a>(results: impl IntoIterator<Item = &'a DropletResult>) -> Outcome {
+    let (mut groups, mut texts): (Vec<(&Done, Vec<&str>)>, Vec<String>) = Default::default();
+    let (mut is_refused, mut is_failed) = (false, false);
+    for result in results {
+        let text = match result {
+            Ok(done @ Done { name, remark: None, .. }) => {
+                match groups.iter_mut().find(|(same, _)| (same.what, &same.version) == (done.what, &done.version)) {
+                    Some((_, names)) => names.push(name),
+                    None => groups.push((done, vec![name])),
+                }
+                continue;
+            }
+            Ok(done) => done.text(),
+            Err(stop) => {
+                is_refused |= matches!(stop, Stop::Refused(_));
+                is_failed |= matches!(stop, Stop::Failed { .. });
+                stop.text()
+            }
+        };
+        // Several clones can fail for the same reason.
+        if !texts.contains(&text) {
+            texts.push(text);
+        }
+    }
+    let groups = groups.iter().map(|(first, names)| first.what.describe(names, first.version.as_ref()));
+    let text = groups.chain(texts).collect::<Vec<_>>().join("; ");
+    match (is_failed, is_refused) {
+        (true, _) => Outcome::Failed(text),
+        (false, true) => Outcome::Refused(text),
+        (false, false) => Outcome::Done(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_summary_says_what_was_done_and_what_was_not() {
+        const SERVING: Achievement = Achievement::new(["is serving", "are serving"]);
+        const REMOVED: Achievement = Achievement::new(["was removed", "were removed"]);
+        let (serving, removed) = (|name| Ok(Done::new(name, SERVING)), |name| Ok(Done::new(name, REMOVED)));
+        assert_eq!(summarize(&[serving("web001")]), Outcome::Done("web001 is serving".to_owned()));
+        let done = [serving("web001"), removed("web003"), serving("web002")];
+        assert_eq!(summarize(&done), Outcome::Done("web001, web002 are serving; web003 was removed".to_owned()));
+        let refused = || Err(Refusal::AtMinimum { min: 2 }.into());
+        let partly = [removed("web003"), refused()];
+        let text = "web003 was removed; the minimum of 2 serving droplets is reached";
+        assert_eq!(summarize(&partly), Outcome::Refused(text.to_owned()));
+        let failed = || Err(Stop::failed(FailureClass::Api, "the API failed"));
+        let remark = Some("its health is unknown".to_owned());
+        let failures = [refused(), failed(), failed(), Ok(Done::new("web004", SERVING).and(remark))];
+        let text =
+            "the minimum of 2 serving droplets is reached; the API failed; web004 is serving (its health is unknown)";
+        assert_eq!(summarize(&failures), Outcome::Failed(text.to_owned()));
+    }
+}

@@ -1,0 +1,226 @@
+//! A running operation, whatever its kind.
+//!
+//! [`Run`] is what the work on its droplets shares, and `terms` what it heeds. `start` takes the lock of `lease`. [`DropletWork`] has the
+//! progress and the retried requests for one droplet, and `batch` keeps many of them within the request limits.
+
+pub mod batch;
+pub mod lease;
+mod start;
+mod terms;
+mod work;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{Mutex as AsyncMutex, oneshot};
+use tokio::time::{Instant, timeout};
+
+use self::lease::{Lease, RETRY_AFTER, host_name};
+pub use self::terms::{BackoffScope, Pace, Reads, Terms};
+pub use self::work::DropletWork;
+use super::result::{DropletResult, Stop};
+use super::{CloneProgress, OperationState, Order, Outcome, Plan, PlanOptions};
+use crate::control::observe::ClusterObserver;
+use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
+use crate::model::cluster::{
+    ClusterSpec, Droplet, DropletId, FailureClass, LabelledSeries, Marker, Member, Nonce, Observation, OperationTag,
+    RecordedReason, ScalingRecord,
+};
+use crate::model::policy::{Policy, Refusal};
+
+/// Receives the progress of an operation.
+pub type Reporter = Arc<dyn Fn(&OperationState) + Send + Sync>;
+
+/// Receives what `clone.prepare` has written for a clone. Unlike progress, that must not be shown anywhere.
+pub type OutputRecorder = Arc<dyn Fn(&OperationState, &CloneProgress, &str) + Send + Sync>;
+
+/// What would remain of the work on a clone if the operation ended now.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Remains {
+    /// The create request was sent, and there is no response yet.
+    Requested,
+    /// The droplet was created, but lists are updated late, so other controllers may not see it.
+    Created(DropletId),
+    /// Something that other controllers can see.
+    Visible,
+}
+
+/// The observer, and the last observation with the time when it was started.
+pub struct Reader {
+    pub observer: ClusterObserver,
+    pub last: Option<(Instant, Arc<Observation>)>,
+}
+
+/// A running operation.
+pub struct Run {
+    pub cloud: Arc<ConsistentCloud>,
+    pub spec: Arc<ClusterSpec>,
+    /// The configured policy.
+    pub policy: Arc<Policy>,
+    pub order: Order,
+    pub terms: Terms,
+    pub nonce: Nonce,
+    pub reader: AsyncMutex<Reader>,
+    /// The last health checks that a clone of a batch has read, and when.
+    pub health_checks: AsyncMutex<Option<(Instant, Vec<LabelledSeries>)>>,
+    /// Held by the clone of a release that starts next.
+    pub turn: AsyncMutex<()>,
+    /// The lock on the cluster, once the operation has something to change.
+    pub lease: OnceLock<Lease>,
+    /// The marker that it has written.
+    pub marker: OnceLock<Marker>,
+    /// The tag of its scaling record.
+    pub record_tag: OnceLock<String>,
+    /// Set if a removal has found that the cluster needs its clones.
+    pub needs_clones: OnceLock<Refusal>,
+    /// Set if a release has made progress (`None`), or has lost a droplet.
+    pub release_result: OnceLock<Option<FailureClass>>,
+    /// By the position of the clone.
+    pub remains: Mutex<BTreeMap<usize, Remains>>,
+    pub state: Mutex<OperationState>,
+    pub report: Reporter,
+    pub record_output: Option<OutputRecorder>,
+    /// How long `clone.prepare` has taken on each clone where it succeeded.
+    pub preparation_times: Mutex<Vec<Duration>>,
+}
+
+/// Locks a mutex, even if another thread has panicked.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Run {
+    /// The base droplet, once it has the lock.
+    pub fn base(&self) -> Option<DropletId> {
+        self.lease.get().map(|lease| lease.base)
+    }
+
+    pub fn plan_options(&self) -> PlanOptions<'_> {
+        PlanOptions { own: Some(&self.nonce), force: self.terms.is_confirmed }
+    }
+
+    pub fn plan(&self, observation: &Observation, options: PlanOptions<'_>) -> Result<Plan, Refusal> {
+        self.order.intent.plan(observation, &self.spec, &self.policy.in_force(observation), options)
+    }
+
+    /// Decides about the backoff of the release. Only the first call counts.
+    pub fn set_release_result(&self, failure: Option<FailureClass>) {
+        self.release_result.get_or_init(|| failure);
+    }
+
+    /// The tag for the clone at this position. Each clone has its own, so that it can be found by it.
+    pub fn operation_tag(&self, index: usize) -> OperationTag {
+        OperationTag { at: self.cloud.clock().now(), nonce: self.nonce.for_clone(index) }
+    }
+
+    /// Returns the tag of the scaling record, after which the cluster has this many droplets.
+    pub fn record_tag(&self, observation: &Observation, count_after: usize) -> &String {
+        self.record_tag.get_or_init(|| {
+            let reason = match &self.order.decision {
+                Some(decision) => decision.logged_reason(),
+                None => RecordedReason::word("manual"),
+            };
+            let counts = (observation.members.iter().filter(|member| !member.is_draining()).count(), count_after);
+            ScalingRecord::new(self.cloud.clock().now(), counts, reason, &host_name()).tag(&self.spec.clone_prefix)
+        })
+    }
+
+    /// The start of the operation, before it works on clones.
+    pub fn start(&self) -> DropletWork<'_> {
+        DropletWork { run: self, index: 0 }
+    }
+
+    /// Starts the work on these clones. All of them have waited for the lock.
+    pub fn work_on(&self, clones: impl IntoIterator<Item = (Option<DropletId>, String)>) -> Vec<DropletWork<'_>> {
+        let now = self.cloud.clock().now();
+        let mut count = 0;
+        self.update(|state| {
+            let mut start = state.clones.first().cloned().unwrap_or_default();
+            start.end_phase(now);
+            let progress = |(droplet, name)| CloneProgress { droplet, name: Some(name), ..start.clone() };
+            state.clones = clones.into_iter().map(progress).collect();
+            count = state.clones.len();
+        });
+        (0..count).map(|index| DropletWork { run: self, index }).collect()
+    }
+
+    /// Starts the work on the existing droplets of a plan.
+    pub fn work_on_planned<'a>(&self, plan: &Plan, observation: &'a Observation) -> Vec<(DropletWork<'_>, &'a Member)> {
+        let members: Vec<&Member> =
+            plan.existing().iter().filter_map(|planned| observation.member(planned.droplet)).collect();
+        let work = self.work_on(members.iter().map(|member| (Some(member.droplet.id), member.droplet.name.clone())));
+        work.into_iter().zip(members).collect()
+    }
+
+    /// Locks the cluster, and works on the only droplet of the plan.
+    pub async fn work_on_one(
+        &self,
+        work: impl AsyncFnOnce(&DropletWork<'_>, &Observation, &Member) -> DropletResult,
+    ) -> Result<Vec<DropletResult>, Stop> {
+        let (observation, planned) = self.lock_cluster().await?;
+        let Some((droplet, member)) = &self.work_on_planned(&planned, &observation).pop() else {
+            return Ok(Vec::new());
+        };
+        Ok(vec![droplet.end(work(droplet, &observation, member).await)])
+    }
+
+    /// Changes the progress and reports it.
+    pub fn update(&self, change: impl FnOnce(&mut OperationState)) {
+        let mut state = lock(&self.state);
+        change(&mut state);
+        (self.report)(&state);
+    }
+
+    /// Makes a change once. If it fails, a later clean-up repeats it.
+    pub async fn attempt(&self, change: impl Future<Output = Result<(), CloudError>>) -> bool {
+        match timeout(self.spec.timing.attach, change).await {
+            Ok(Ok(())) => true,
+            Ok(Err(error)) => {
+                tracing::debug!(nonce = %self.nonce, %error, "left to a later clean-up");
+                false
+            }
+            Err(_) => false,
+        }
+    }
+
+    /// Renews the lock whenever that is due, until `ended` resolves.
+    pub async fn keep_lock(&self, mut ended: oneshot::Receiver<()>) {
+        loop {
+            let wait = self.lease.get().map_or(RETRY_AFTER, Lease::time_to_renewal);
+            if timeout(wait, &mut ended).await.is_ok() {
+                return;
+            }
+            if let Some(lease) = self.lease.get() {
+                lease.renew().await;
+            }
+        }
+    }
+
+    /// Returns true if other controllers can see all droplets that this operation has requested.
+    pub async fn are_new_droplets_visible(&self) -> bool {
+        let remains: Vec<Remains> = lock(&self.remains).values().copied().collect();
+        if remains.contains(&Remains::Requested) {
+            return false;
+        }
+        let created = |remains: &Remains| if let Remains::Created(id) = remains { Some(*id) } else { None };
+        let created: Vec<DropletId> = remains.iter().filter_map(created).collect();
+        if created.is_empty() {
+            return true;
+        }
+        let listed = timeout(self.spec.timing.attach, self.cloud.client().droplets(&self.spec.tag)).await;
+        let has_all = |droplets: Vec<_>| created.iter().all(|id| droplets.iter().any(|d: &Droplet| d.id == *id));
+        listed.is_ok_and(|response| response.is_ok_and(has_all))
+    }
+
+    /// Ends all phases and the operation.
+    pub fn end(&self, outcome: Outcome) -> OperationState {
+        let now = self.cloud.clock().now();
+        tracing::debug!(nonce = %self.nonce, ?outcome, "operation ends");
+        self.update(|state| {
+            state.clones.iter_mut().for_each(|clone| clone.end_phase(now));
+            (state.outcome, state.ended_at) = (Some(outcome), Some(now));
+        });
+        lock(&self.state).clone()
+    }
+}

@@ -1,0 +1,123 @@
+//! How every operation starts: plan, lock the cluster, plan again on fresh data, and write the marker that starts the
+//! cooldown.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::lease::Lease;
+use super::{BackoffScope, Run};
+use crate::control::scaling::result::Stop;
+use crate::control::scaling::{Phase, Plan};
+use crate::io::cloud::DynCloud;
+use crate::model::cluster::{DropletId, Lock, Marker, Observation, Pause, Role, TemporaryLimits, elapsed, legacy};
+use crate::model::policy::Refusal;
+
+const SLOW_READ: Duration = Duration::from_secs(10);
+
+impl Run {
+    /// Plans, locks the cluster, and plans again. The returned plan is current, and no other operation is running. If
+    /// the first plan is refused, nothing was written.
+    pub async fn lock_cluster(&self) -> Result<(Arc<Observation>, Plan), Stop> {
+        let start = self.start();
+        start.enter(Phase::Lock);
+
+        let known_base = self.reader.lock().await.observer.base();
+        let base = if let Some(base) = known_base.filter(|_| self.terms.is_planned) {
+            base
+        } else {
+            let observation = start.read_cluster().await?;
+            self.plan(&observation, self.plan_options())?;
+            observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id
+        };
+        let lease = || Lease::new(Arc::clone(&self.cloud), Arc::clone(&self.spec), base, self.nonce.clone());
+        let mut base_tags = start.noting_delay(self.lease.get_or_init(lease).acquire()).await?;
+        let locked_at = Instant::now();
+        self.check_pause(&base_tags)?;
+        let mut observation = start.read_cluster_until(|seen| self.is_current(seen, base, locked_at)).await?;
+        // Limits and pauses take no lock, so a person may have changed them during a slow read.
+        if locked_at.elapsed() > SLOW_READ
+            && let Some(current) = start.read_droplet(base).await?
+        {
+            base_tags = current.tags;
+            self.check_pause(&base_tags)?;
+        }
+        self.check_backoff(&observation)?;
+        for tag in &observation.lost.restorable {
+            start.tag(tag, base).await?;
+        }
+        let beaten = self.other_locks_on(base, &observation);
+        let current = Arc::make_mut(&mut observation);
+        current.locks.retain(|lock| !beaten.contains(lock));
+        current.limits = TemporaryLimits::parse_all(&self.spec.clone_prefix, &base_tags);
+        let planned = self.plan(&observation, self.plan_options())?;
+        if let Some(tag) = observation.preparation_tag(&self.spec)
+            && self.spec.preparation_tags(&base_tags).next().is_none()
+        {
+            start.tag(tag, base).await?;
+        }
+        let droplets = planned.existing().iter().filter_map(|planned| observation.member(planned.droplet));
+        // The observation adds tags to clones of the first version, which no response has.
+        for member in droplets.filter(|member| member.role == Role::Clone && !legacy::is_marked(&member.droplet)) {
+            self.cloud.remember(&member.droplet);
+        }
+        Ok((observation, planned))
+    }
+
+    /// Returns true if a list shows all that earlier operations have written. This operation's lock alone does not prove that, because it
+    /// may have been written shortly before another operation ended. A lock that outlasts the longest lag came after this one.
+    fn is_current(&self, seen: &Observation, base: DropletId, locked_at: Instant) -> bool {
+        let is_alone = self.other_locks_on(base, seen).iter().all(|lock| lock.is_expired(seen.at));
+        seen.locks.iter().any(|lock| lock.nonce == self.nonce)
+            && (is_alone || locked_at.elapsed() > self.spec.timing.longest_lag())
+    }
+
+    fn other_locks_on(&self, base: DropletId, seen: &Observation) -> Vec<Lock> {
+        let tags = seen.droplet(base).into_iter().flat_map(|base| &base.tags);
+        tags.filter_map(|tag| Lock::parse(&self.spec.clone_prefix, tag))
+            .filter(|lock| lock.nonce != self.nonce)
+            .collect()
+    }
+
+    /// Refuses an automatic operation during a pause. Lists may not show the pause yet, so this needs the tags from a request
+    /// for the base droplet itself.
+    fn check_pause(&self, base_tags: &[String]) -> Result<(), Refusal> {
+        let now = self.cloud.clock().now();
+        let pauses = base_tags.iter().filter_map(|tag| Pause::parse(&self.spec.clone_prefix, tag));
+        match pauses.map(|pause| elapsed(now, pause.until)).max() {
+            Some(remaining) if !remaining.is_zero() && !self.terms.is_confirmed => Err(Refusal::Paused { remaining }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses an automatic operation whose decision was made on a list that lacked the backoff. A release has its own.
+    fn check_backoff(&self, observation: &Observation) -> Result<(), Refusal> {
+        let applies = !self.terms.is_confirmed && self.terms.backoff == BackoffScope::Scaling;
+        let Some((backoff, remaining)) = observation.backoff(&self.spec.timing).filter(|_| applies) else {
+            return Ok(());
+        };
+        Err(Refusal::BackingOff { remaining, failures: backoff.failures, class: backoff.class })
+    }
+
+    /// Writes the marker that starts the cooldown. `scale.go` knows only this marker and no lock: if it wrote one at the same
+    /// time, this operation withdraws.
+    pub async fn write_marker(&self) -> Result<(), Stop> {
+        let start = self.start();
+        let Some(base) = self.base() else { return Ok(()) };
+        let marker = *self.marker.get_or_init(|| Marker { at: self.cloud.clock().now() });
+        start.tag(&marker.tag(&self.spec.clone_prefix), base).await?;
+        if self.terms.is_confirmed {
+            return Ok(());
+        }
+        let tags = start.read_droplet(base).await?.map(|droplet| droplet.tags).unwrap_or_default();
+        self.check_pause(&tags)?;
+        let now = self.cloud.clock().now();
+        let markers = tags.iter().filter_map(|tag| Marker::parse(&self.spec.clone_prefix, tag));
+        let others = markers.filter(|other| other.at.as_second() != marker.at.as_second());
+        match others.filter_map(|other| other.remaining(now, self.policy.scaling_interval)).max() {
+            None => Ok(()),
+            Some(remaining) => Err(Refusal::Cooldown { remaining }.into()),
+        }
+    }
+}

@@ -1,0 +1,261 @@
+//! The work on one droplet: its progress, and its requests with their retries. The steps are in `scaling::droplet`.
+
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::{Reads, Remains, Run, lock};
+use crate::control::scaling::result::{DropletResult, Stop, summarize};
+use crate::control::scaling::{CloneProgress, Phase};
+use crate::io::cloud::{CloudError, DynCloud};
+use crate::model::cluster::{Droplet, DropletId, FailureClass, Observation};
+
+/// The longest time until a waiting operation notices that it has lost its lock.
+const LOCK_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The more clones are in progress, the less often each of them is checked, so that requests are left for others.
+const INTERVAL_PER_CLONE: Duration = Duration::from_millis(500);
+
+/// The work on one droplet of an operation.
+pub struct DropletWork<'a> {
+    pub run: &'a Run,
+    /// The position of the droplet in the operation.
+    pub index: usize,
+}
+
+impl DropletWork<'_> {
+    fn change_progress(&self, change: impl FnOnce(&mut CloneProgress)) {
+        self.run.update(|state| {
+            if let Some(clone) = state.clones.get_mut(self.index) {
+                change(clone);
+            }
+        });
+    }
+
+    /// Ends the current phase and starts the next one.
+    pub fn enter(&self, phase: Phase) {
+        let now = self.run.cloud.clock().now();
+        self.change_progress(|clone| {
+            tracing::debug!(nonce = %self.run.nonce, ?phase, clone = ?clone.name, "phase starts");
+            clone.enter(phase, now);
+        });
+    }
+
+    /// Adds a note to the current phase.
+    pub fn note(&self, text: impl Into<String>) {
+        let text = Some(text.into());
+        let is_new = |clone: &CloneProgress| clone.phases.last().is_some_and(|phase| phase.note != text);
+        if lock(&self.run.state).clones.get(self.index).is_some_and(is_new) {
+            self.change_progress(|clone| {
+                if let Some(phase) = clone.phases.last_mut() {
+                    phase.note = text;
+                }
+            });
+        }
+    }
+
+    /// Passes the output of a program on to the journal. Returns false if there is no output or no journal.
+    pub fn record_output(&self, output: &str) -> bool {
+        let state = lock(&self.run.state);
+        let clone = state.clones.get(self.index).filter(|_| !output.trim().is_empty());
+        self.run.record_output.as_ref().zip(clone).map(|(record, clone)| record(&state, clone, output)).is_some()
+    }
+
+    /// Awaits a read, and adds a note if that waits for a late API.
+    pub async fn noting_delay<T>(&self, read: impl Future<Output = T>) -> T {
+        let mut read = Box::pin(read);
+        tokio::select! {
+            biased;
+            () = self.run.cloud.delayed() => self.note("waiting for DigitalOcean to show a change"),
+            response = &mut read => return response,
+        }
+        read.await
+    }
+
+    /// Reports the id of the clone.
+    pub fn set_droplet(&self, id: DropletId) {
+        self.change_progress(|clone| clone.droplet = Some(id));
+    }
+
+    /// Reports the result of the work on the clone.
+    pub fn end(&self, result: DropletResult) -> DropletResult {
+        let (now, outcome) = (self.run.cloud.clock().now(), summarize([&result]));
+        self.change_progress(|clone| {
+            clone.end_phase(now);
+            clone.outcome = Some(outcome);
+        });
+        result
+    }
+
+    /// Sets what would remain of the work on this clone if the operation ended now.
+    pub fn set_remains(&self, remains: Option<Remains>) {
+        let mut all = lock(&self.run.remains);
+        match remains {
+            Some(remains) => all.insert(self.index, remains),
+            None => all.remove(&self.index),
+        };
+    }
+
+    /// Call this right before each change. Fails if the lock is lost or may be lost before the change has taken effect.
+    pub async fn check_lock(&self) -> Result<(), Stop> {
+        match self.run.lease.get() {
+            Some(lease) => lease.check().await,
+            None => Ok(()),
+        }
+    }
+
+    /// Repeats a request until `check` accepts the response. The last one starts at the deadline or later, because an earlier one
+    /// may have been held back. Then returns `None`, or its error. Retries temporary errors only.
+    pub async fn poll<T, R, A: Future<Output = Result<T, CloudError>>>(
+        &self,
+        timeout: Duration,
+        request: impl FnMut() -> A,
+        check: impl FnMut(Result<T, CloudError>) -> Result<Option<R>, CloudError>,
+    ) -> Result<Option<R>, Stop> {
+        self.poll_every(self.run.spec.timing.step_poll, timeout, request, check).await
+    }
+
+    /// Like [`Self::poll`], but less and less often, until this interval is reached.
+    pub async fn poll_every<T, R, A: Future<Output = Result<T, CloudError>>>(
+        &self,
+        interval: Duration,
+        timeout: Duration,
+        mut request: impl FnMut() -> A,
+        mut check: impl FnMut(Result<T, CloudError>) -> Result<Option<R>, CloudError>,
+    ) -> Result<Option<R>, Stop> {
+        let deadline = Instant::now() + timeout;
+        let mut pause = self.run.spec.timing.step_poll;
+        loop {
+            self.check_lock().await?;
+            let is_last = Instant::now() >= deadline;
+            let last_error = match check(self.noting_delay(request()).await) {
+                Ok(Some(accepted)) => return Ok(Some(accepted)),
+                Ok(None) => None,
+                Err(error) if error.is_transient() => {
+                    self.note(error.to_string());
+                    Some(error)
+                }
+                Err(error) => return Err(error.into()),
+            };
+            if is_last {
+                return last_error.map_or(Ok(None), |error| Err(error.into()));
+            }
+            let left = deadline.saturating_duration_since(Instant::now());
+            sleep(left.min(pause.max(self.min_interval()))).await;
+            pause = (pause * 2).min(interval);
+        }
+    }
+
+    /// Returns the shortest time between two requests of a wait.
+    pub fn min_interval(&self) -> Duration {
+        let active = lock(&self.run.state).clones.iter().filter(|clone| clone.current().is_some()).count();
+        INTERVAL_PER_CLONE.saturating_mul(u32::try_from(active).unwrap_or(u32::MAX)).max(self.run.shared_age() * 2 / 3)
+    }
+
+    /// Reads something, and retries temporary errors. Returns `None` if it does not exist.
+    pub async fn read<T, A>(&self, request: impl FnMut() -> A) -> Result<Option<T>, Stop>
+    where
+        A: Future<Output = Result<T, CloudError>>,
+    {
+        let check = |response| match response {
+            Ok(thing) => Ok(Some(Some(thing))),
+            Err(error) if CloudError::is_not_found(&error) => Ok(Some(None)),
+            Err(error) => Err(error),
+        };
+        Ok(self.poll(self.run.spec.timing.attach, request, check).await?.flatten())
+    }
+
+    /// Makes a change that may be repeated, and retries temporary errors.
+    pub async fn change<A: Future<Output = Result<(), CloudError>>>(
+        &self,
+        request: impl FnMut() -> A,
+    ) -> Result<(), Stop> {
+        self.poll(self.run.spec.timing.attach, request, |response| response.map(Some)).await.map(|_| ())
+    }
+
+    /// Puts a tag on a droplet, and creates the tag if necessary.
+    pub async fn tag(&self, tag: &str, id: DropletId) -> Result<(), Stop> {
+        self.change(|| self.run.cloud.add_tag(tag, id)).await
+    }
+
+    pub async fn untag(&self, tag: &str, id: DropletId) -> Result<(), Stop> {
+        self.change(|| self.run.cloud.untag_droplet(tag, id)).await
+    }
+
+    /// Reads a droplet itself, since lists are updated late. Returns `None` if it is gone.
+    pub async fn read_droplet(&self, id: DropletId) -> Result<Option<Droplet>, Stop> {
+        self.read(|| self.run.cloud.droplet(id)).await
+    }
+
+    /// Reads the cluster again, and the health checks if a clone may be removed. Retries temporary errors. Clones that need
+    /// it at the same moment share one observation.
+    pub async fn read_cluster(&self) -> Result<Arc<Observation>, Stop> {
+        let called_at = Instant::now();
+        let deadline = called_at + self.run.spec.timing.attach;
+        let mut reader = self.run.reader.lock().await;
+        if let Some((started_at, observation)) = &reader.last
+            && *started_at + self.run.shared_age() > called_at
+        {
+            return Ok(Arc::clone(observation));
+        }
+        loop {
+            self.check_lock().await?;
+            let started_at = Instant::now();
+            let read = async {
+                match self.run.terms.reads {
+                    Reads::Release if lock(&self.run.state).droplet().is_none() => {
+                        reader.observer.read_for_release().await
+                    }
+                    Reads::Droplets | Reads::Release => reader.observer.read().await,
+                    Reads::Health => reader.observer.read_with_health().await,
+                    Reads::Verdict => {
+                        reader.observer.wait_for_new_droplets();
+                        reader.observer.read_with_health().await
+                    }
+                }
+            };
+            match self.noting_delay(read).await {
+                Ok(observation) => {
+                    let observation = Arc::new(observation);
+                    reader.last = Some((started_at, Arc::clone(&observation)));
+                    return Ok(observation);
+                }
+                Err(error) if error.is_transient() && Instant::now() < deadline => {
+                    self.note(error.to_string());
+                    sleep(self.run.spec.timing.step_poll).await;
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    /// Reads the cluster until its list, which is updated late, shows a change.
+    pub async fn read_cluster_until(
+        &self,
+        is_current: impl Fn(&Observation) -> bool,
+    ) -> Result<Arc<Observation>, Stop> {
+        let deadline = Instant::now() + self.run.spec.timing.attach;
+        loop {
+            let is_last = Instant::now() >= deadline;
+            let observation = self.read_cluster().await?;
+            if is_current(&observation) {
+                return Ok(observation);
+            } else if is_last {
+                return Err(Stop::failed(FailureClass::Api, "the list of droplets does not show their current tags"));
+            }
+            sleep(self.run.spec.timing.step_poll).await;
+        }
+    }
+
+    /// Waits, and fails if the lock is lost meanwhile.
+    pub async fn wait(&self, duration: Duration) -> Result<(), Stop> {
+        let end = Instant::now() + duration;
+        while Instant::now() < end {
+            self.check_lock().await?;
+            sleep((end - Instant::now()).min(LOCK_CHECK_INTERVAL)).await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,200 @@
+//! Runs operations from start to end. Whatever happens, the lock is released, the marker is kept only if something was
+//! changed, and a failure writes a backoff.
+
+use std::sync::{Arc, Mutex, OnceLock};
+
+use futures::future::BoxFuture;
+use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
+
+use super::result::{Done, DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, Stop, summarize};
+use super::run::{BackoffScope, OutputRecorder, Reader, Reporter, Run, lock};
+use super::{CloneProgress, OperationState, Order};
+use crate::control::observe::ClusterObserver;
+use crate::io::cloud::DynCloud;
+use crate::model::cluster::{Backoff, ClusterSpec, FailureClass, Nonce};
+use crate::model::policy::{Policy, Refusal};
+use crate::util::sort::Sort;
+
+/// Creates the random id of an operation.
+pub type Nonces = Arc<dyn Fn() -> Nonce + Send + Sync>;
+
+pub(crate) struct ClusterScaler {
+    cloud: Arc<dyn DynCloud>,
+    pub spec: Arc<ClusterSpec>,
+    policy: Arc<Policy>,
+    nonces: Nonces,
+    stop: watch::Sender<bool>,
+    record_output: Option<OutputRecorder>,
+}
+
+impl ClusterScaler {
+    pub fn new(cloud: Arc<dyn DynCloud>, spec: Arc<ClusterSpec>, policy: Arc<Policy>, nonces: Nonces) -> Self {
+        Self { cloud, spec, policy, nonces, stop: watch::Sender::new(false), record_output: None }
+    }
+
+    pub(crate) fn recording_output(self, record_output: Option<OutputRecorder>) -> Self {
+        Self { record_output, ..self }
+    }
+
+    /// Runs an operation until it ends.
+    pub fn run(&self, observer: ClusterObserver, order: Order, report: Reporter) -> BoxFuture<'_, OperationState> {
+        Box::pin(async move {
+            let run = self.start(observer, order, report);
+            let results = self.supervise(&run).await;
+            self.finish(&run, results).await
+        })
+    }
+
+    /// Interrupts the running operation. It releases its lock and leaves its tags, so that any controller can finish it.
+    pub fn stop(&self) {
+        self.stop.send_replace(true);
+    }
+
+    /// Keeps the lock while an operation works, until it ends or is interrupted.
+    async fn supervise(&self, run: &Run) -> Vec<DropletResult> {
+        let (running, ended) = oneshot::channel();
+        let work = async move {
+            let _running = running;
+            let results = self.unless_stopped(Box::pin(run.work())).await;
+            let results = results.unwrap_or_else(|| Err(interrupted(run)));
+            let results = results.unwrap_or_else(|stop| vec![Err(stop)]);
+            self.unless_stopped(conclude(run, &results)).await;
+            results
+        };
+        tokio::join!(Box::pin(work), run.keep_lock(ended)).0
+    }
+
+    async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let mut stop = self.stop.subscribe();
+        tokio::select! {
+            biased;
+            _ = stop.wait_for(|stop| *stop) => None,
+            result = work => Some(result),
+        }
+    }
+
+    fn start(&self, observer: ClusterObserver, order: Order, report: Reporter) -> Run {
+        let nonce = (self.nonces)();
+        let state = OperationState {
+            nonce: nonce.clone(),
+            kind: order.kind(),
+            reason: order.reason(),
+            started_at: self.cloud.clock().now(),
+            clones: vec![CloneProgress::default()],
+            outcome: None,
+            ended_at: None,
+        };
+        let cloud = Arc::new(observer.cloud().with_client(Arc::clone(&self.cloud)).strict());
+        Run {
+            reader: AsyncMutex::new(Reader { observer: observer.with_writes_of(Arc::clone(&cloud)), last: None }),
+            cloud,
+            spec: Arc::clone(&self.spec),
+            policy: Arc::clone(&self.policy),
+            terms: order.terms(),
+            order,
+            nonce,
+            health_checks: AsyncMutex::default(),
+            turn: AsyncMutex::default(),
+            lease: OnceLock::new(),
+            marker: OnceLock::new(),
+            record_tag: OnceLock::new(),
+            needs_clones: OnceLock::new(),
+            release_result: OnceLock::new(),
+            remains: Mutex::default(),
+            state: Mutex::new(state),
+            report,
+            record_output: self.record_output.clone(),
+            preparation_times: Mutex::default(),
+        }
+    }
+
+    /// Ends an operation: deletes marker and scaling record if it changed nothing, releases the lock, and reports the outcome. It waits for
+    /// no late response, since the program may have to stop.
+    async fn finish(&self, run: &Run, results: Vec<DropletResult>) -> OperationState {
+        if lock(&run.remains).is_empty() {
+            let marker = run.marker.get().map(|marker| marker.tag(&run.spec.clone_prefix));
+            for tag in marker.iter().chain(run.record_tag.get()) {
+                run.attempt(run.cloud.delete_tag(tag)).await;
+            }
+        }
+        // Others who cannot see a new droplet yet would create another one. Then the lock stays until it expires.
+        let is_visible = run.are_new_droplets_visible().await;
+        if let Some(lease) = run.lease.get().filter(|_| is_visible) {
+            lease.release().await;
+        }
+        run.end(summarize(&results))
+    }
+}
+
+/// Does what the next holder of the lock relies on.
+async fn conclude(run: &Run, results: &[DropletResult]) {
+    if run.order.kind().is_scaling {
+        update_backoff(run, results).await;
+    }
+    if run.base().is_some() {
+        Box::pin(run.store_preparation_time()).await;
+        run.start().noting_delay(run.cloud.settle_load_balancer()).await;
+    }
+}
+
+fn interrupted(run: &Run) -> Stop {
+    let advice = match (run.order.kind().is_scaling, lock(&run.remains).is_empty()) {
+        (true, _) => HOW_TO_FINISH,
+        (false, false) => HOW_TO_PUT_BACK,
+        (false, true) => "Run it again",
+    };
+    Stop::failed(FailureClass::Api, "interrupted").and(advice)
+}
+
+/// Writes a backoff after a failure, and deletes it after a success. A release has its own, so that it never delays scaling.
+async fn update_backoff(run: &Run, results: &[DropletResult]) {
+    let is_own = run.terms.backoff == BackoffScope::Release;
+    let failure = results.iter().find_map(|result| match result {
+        Err(Stop::Failed { class, .. }) => Some(*class),
+        // The same step may be chosen again, and must not be refused in silence for ever.
+        Err(Stop::Refused(Refusal::NotRemovable { .. })) if is_own => Some(FailureClass::Changed),
+        _ => None,
+    });
+    let has_succeeded = results.iter().any(|result| result.as_ref().is_ok_and(Done::is_complete));
+    let (prefix, has_succeeded, failure) = match run.release_result.get() {
+        Some(failure) => (run.spec.release_prefix(), failure.is_none(), *failure),
+        // A droplet that has started can still fail, so that is no success yet.
+        None if is_own => (run.spec.release_prefix(), false, failure),
+        None => (run.spec.clone_prefix.clone(), has_succeeded, failure),
+    };
+    if has_succeeded {
+        clear_backoffs(run, &prefix).await;
+    } else if let Some(class) = failure {
+        write_backoff(run, &prefix, class).await;
+    }
+}
+
+async fn read_backoffs(run: &Run, prefix: &str) -> Vec<Backoff> {
+    let Some(base) = run.base() else { return Vec::new() };
+    let tags = run.cloud.droplet(base).await.map(|d| d.tags).unwrap_or_default();
+    let mut known: Vec<Backoff> = tags.iter().filter_map(|t| Backoff::parse(prefix, t)).collect();
+    known.stable_sort();
+    known
+}
+
+async fn clear_backoffs(run: &Run, prefix: &str) {
+    for backoff in read_backoffs(run, prefix).await {
+        run.attempt(run.cloud.delete_tag(&backoff.tag(prefix))).await;
+    }
+}
+
+/// Writes the backoff after this failure, and deletes earlier ones.
+async fn write_backoff(run: &Run, prefix: &str, class: FailureClass) {
+    let Some(base) = run.base() else { return };
+    let known = read_backoffs(run, prefix).await;
+    let failures = known.last().map_or(0, |b| b.failures).saturating_add(1);
+    let backoff = Backoff::after(class, failures, run.cloud.clock().now(), &run.spec.timing);
+    let tag = backoff.tag(prefix);
+    if !run.attempt(run.cloud.add_tag(&tag, base)).await {
+        return;
+    }
+    // Tags hold whole seconds: two backoffs are the same if their tags are.
+    for old in known.iter().map(|old| old.tag(prefix)).filter(|old| *old != tag) {
+        run.attempt(run.cloud.delete_tag(&old)).await;
+    }
+}

@@ -1,0 +1,202 @@
+//! Creates what a proposal lacks. Each step first searches for the result of an interrupted run.
+
+use std::time::Duration;
+
+use tokio_util::sync::CancellationToken;
+
+use super::inventory::is_member;
+use super::proposal::{Proposal, Wanted};
+use crate::control::observe::health;
+use crate::io::cloud::{CloudError, DynCloud, NewLoadBalancer};
+use crate::model::cluster::{Droplet, DropletId, Health, Image, LoadBalancer, Membership, Timing, elapsed};
+
+/// The shortest and the longest delay between two requests for the state of a new resource.
+const FIRST_DELAY: Duration = Duration::from_millis(250);
+const LONGEST_DELAY: Duration = Duration::from_secs(5);
+
+/// The API reports health checks up to four minutes late.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The reason why a cluster is not complete.
+#[derive(Debug, Clone, PartialEq, thiserror::Error)]
+pub enum SetupError {
+    /// A request failed.
+    #[error("{}. Run `dropscale init` again to continue", .0.explain())]
+    Cloud(#[from] CloudError),
+    /// DigitalOcean could not finish an action.
+    #[error("DigitalOcean reported an error while taking the snapshot. Run `dropscale init` again to retry")]
+    SnapshotFailed,
+    /// DigitalOcean could not create the load balancer.
+    #[error("the load balancer {0:?} has an error. Delete it in the control panel, and run `dropscale init` again")]
+    BalancerFailed(String),
+    #[error("stopped. Run `dropscale init` again to continue")]
+    Stopped,
+    /// A droplet could not be powered on again.
+    #[error("{name} is still off: {error}. Power it on with `doctl compute droplet-action power-on {id}`")]
+    StillOff { name: String, id: DropletId, error: CloudError },
+}
+
+/// The resources of a complete cluster.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Cluster {
+    pub snapshot: Image,
+    pub load_balancer: LoadBalancer,
+    /// Whether the base droplet passes the health check of a load balancer that it was just added to.
+    pub is_healthy: bool,
+}
+
+pub(crate) struct ClusterBuilder<'a> {
+    pub(super) cloud: &'a dyn DynCloud,
+    pub(super) report: &'a dyn Fn(&str),
+}
+
+impl<'a> ClusterBuilder<'a> {
+    /// Returns a builder that reports its progress.
+    pub fn new(cloud: &'a dyn DynCloud, report: &'a dyn Fn(&str)) -> Self {
+        Self { cloud, report }
+    }
+
+    /// Creates everything that is missing. `stop` only ends the time during which the base droplet is off; it is powered on again
+    /// first.
+    pub async fn build(
+        &self,
+        proposal: &Proposal,
+        power_off: bool,
+        stop: &CancellationToken,
+    ) -> Result<Cluster, SetupError> {
+        let base = &proposal.base;
+        self.tag_base(proposal).await?;
+        let balancer = match &proposal.load_balancer {
+            Wanted::Found(balancer) => balancer.clone(),
+            Wanted::Missing(new) => {
+                self.cloud.add_tag(&new.tag, base.id).await?;
+                self.create_load_balancer(new).await?
+            }
+        };
+        let is_new = matches!(proposal.load_balancer, Wanted::Missing(_));
+        let is_new_member = is_new || !is_member(&balancer, base);
+        if !is_new && proposal.must_attach_to(&balancer) {
+            match &balancer.membership {
+                Membership::ById => self.cloud.attach(&balancer.id, &[base.id]).await?,
+                Membership::ByTag(tag) => self.cloud.add_tag(tag, base.id).await?,
+            }
+        }
+        let snapshot = self.find_or_take_snapshot(proposal, power_off, stop).await?;
+        let load_balancer = self.wait_for_address(balancer).await?;
+        let is_healthy = !is_new_member || self.wait_for_health(&load_balancer, base).await;
+        Ok(Cluster { snapshot, load_balancer, is_healthy })
+    }
+
+    /// Like [`Self::build`], for a cluster without a load balancer. Returns the snapshot.
+    pub(crate) async fn build_for_jobs(
+        &self,
+        proposal: &Proposal,
+        power_off: bool,
+        stop: &CancellationToken,
+    ) -> Result<Image, SetupError> {
+        self.tag_base(proposal).await?;
+        self.find_or_take_snapshot(proposal, power_off, stop).await
+    }
+
+    async fn tag_base(&self, Proposal { base, tag, .. }: &Proposal) -> Result<(), CloudError> {
+        if base.has_tag(tag) { Ok(()) } else { self.cloud.add_tag(tag, base.id).await }
+    }
+
+    async fn find_or_take_snapshot(
+        &self,
+        proposal: &Proposal,
+        power_off: bool,
+        stop: &CancellationToken,
+    ) -> Result<Image, SetupError> {
+        match &proposal.snapshot {
+            Wanted::Found(image) => Ok(image.clone()),
+            Wanted::Missing(name) if power_off => self.take_snapshot_while_off(&proposal.base, name, stop).await,
+            Wanted::Missing(name) => self.take_snapshot(&proposal.base, name).await,
+        }
+    }
+
+    async fn create_load_balancer(&self, new: &NewLoadBalancer) -> Result<LoadBalancer, SetupError> {
+        if let Some(balancer) = self.find_load_balancer(new).await? {
+            return Ok(balancer);
+        }
+        self.say(&format!("Creating load balancer {}", new.name));
+        let error = match self.cloud.create_load_balancer(new).await {
+            Err(error) if error.may_have_succeeded() => error,
+            created => return Ok(created?),
+        };
+        Ok(search(self.cloud, self.report, &error, || self.find_load_balancer(new)).await?)
+    }
+
+    async fn find_load_balancer(&self, new: &NewLoadBalancer) -> Result<Option<LoadBalancer>, CloudError> {
+        let all = self.cloud.load_balancers().await?;
+        Ok(all.into_iter().find(|balancer| balancer.name == new.name && balancer.selects(&new.tag)))
+    }
+
+    /// Waits until a new load balancer has its address.
+    async fn wait_for_address(&self, mut balancer: LoadBalancer) -> Result<LoadBalancer, SetupError> {
+        let mut delays = Delays::default();
+        while balancer.status == "new" {
+            delays.wait().await;
+            balancer = self.cloud.load_balancer(&balancer.id).await?;
+        }
+        if balancer.status == "errored" { Err(SetupError::BalancerFailed(balancer.name)) } else { Ok(balancer) }
+    }
+
+    /// Waits until the droplet passes the health check. Until then, autoscaling would replace it. Returns false if it takes too long.
+    async fn wait_for_health(&self, balancer: &LoadBalancer, droplet: &Droplet) -> bool {
+        self.say(&format!("Waiting until {} passes the health check", droplet.name));
+        let started_at = self.cloud.clock().now();
+        let mut delays = Delays::default();
+        loop {
+            let is_last = elapsed(started_at, self.cloud.clock().now()) >= HEALTH_TIMEOUT;
+            let checks = health::fetch(self.cloud, &balancer.id, &[droplet], Timing::default().metrics_step).await;
+            match checks.map(|checks| checks.get(&droplet.id).map(|checked| checked.health)) {
+                Ok(Some(Health::Healthy)) => return true,
+                Err(error) if is_last || error.is_unauthorized() => {
+                    self.say(&format!("Cannot read the health of {}: {error}", droplet.name));
+                    return false;
+                }
+                _ if is_last => return false,
+                _ => delays.wait().await,
+            }
+        }
+    }
+
+    pub(super) fn say(&self, progress: &str) {
+        (self.report)(progress);
+    }
+}
+
+/// Searches for the result of a request without a response, for as long as lists can be late. Otherwise it would be created twice.
+pub(super) async fn search<T, F: Future<Output = Result<Option<T>, CloudError>>>(
+    cloud: &dyn DynCloud,
+    report: &(impl Fn(&str) + ?Sized),
+    error: &CloudError,
+    find: impl Fn() -> F,
+) -> Result<T, CloudError> {
+    report(&format!("{error}. Checking whether the request has succeeded"));
+    let (started_at, mut delays) = (cloud.clock().now(), Delays::default());
+    while elapsed(started_at, cloud.clock().now()) < Timing::default().longest_lag() {
+        delays.wait().await;
+        if let Some(found) = find().await? {
+            return Ok(found);
+        }
+    }
+    Err(error.clone())
+}
+
+/// Growing delays between requests that wait for something.
+pub(super) struct Delays(Duration);
+
+impl Default for Delays {
+    fn default() -> Self {
+        Self(FIRST_DELAY)
+    }
+}
+
+impl Delays {
+    pub async fn wait(&mut self) {
+        tokio::time::sleep(self.0).await;
+        self.0 = (self.0 * 3 / 2).min(LONGEST_DELAY);
+    }
+}

@@ -1,0 +1,93 @@
+//! What an account has that a cluster can be made of.
+
+use futures::future;
+
+use crate::io::cloud::{Cloud, Result};
+use crate::model::cluster::{
+    Droplet, DropletId, Image, LoadBalancer, Membership, SERVING, owning_cluster, power_on_tag,
+};
+use crate::util::sort::Sort;
+
+/// The droplets, load balancers and snapshots of an account.
+#[derive(Debug, Clone, Default)]
+pub struct Inventory {
+    /// All droplets, oldest first.
+    pub droplets: Vec<Droplet>,
+    /// All load balancers with a region. A global one cannot have droplets.
+    pub load_balancers: Vec<LoadBalancer>,
+    /// All droplet snapshots, newest first.
+    pub snapshots: Vec<Image>,
+    pub pool_members: Vec<DropletId>,
+}
+
+/// The clusters that are configured already.
+#[derive(Debug, Clone, Default)]
+pub struct Configured {
+    pub names: Vec<String>,
+    /// Their tags, in the same order.
+    pub tags: Vec<String>,
+    pub prefixes: Vec<String>,
+}
+
+impl Inventory {
+    pub async fn read(cloud: &impl Cloud) -> Result<Self> {
+        let pool_members = async {
+            match cloud.pool_members().await {
+                // The token may not read pools.
+                Err(error) if !error.is_transient() => Ok(Vec::new()),
+                members => members,
+            }
+        };
+        let lists =
+            future::try_join4(cloud.all_droplets(), cloud.load_balancers(), cloud.snapshots(), pool_members).await?;
+        let (mut droplets, mut load_balancers, mut snapshots, pool_members) = lists;
+        droplets.stable_sort_by_key(|droplet| (droplet.created_at, droplet.id));
+        load_balancers.retain(|balancer| !balancer.is_global());
+        snapshots.stable_sort_by_key(|image| std::cmp::Reverse((image.created_at, image.id)));
+        Ok(Self { droplets, load_balancers, snapshots, pool_members })
+    }
+
+    /// Returns the droplets that an interrupted run has powered off.
+    pub fn left_off(&self) -> impl Iterator<Item = &Droplet> {
+        self.droplets.iter().filter(|droplet| droplet.has_tag(&power_on_tag(droplet.id)))
+    }
+
+    /// Returns true if an Autoscale Pool created the droplet, and may destroy it.
+    pub fn is_in_pool(&self, droplet: &Droplet) -> bool {
+        self.pool_members.contains(&droplet.id)
+    }
+
+    /// Returns the droplets behind a load balancer.
+    pub fn members(&self, balancer: &LoadBalancer) -> Vec<&Droplet> {
+        self.droplets.iter().filter(|droplet| is_member(balancer, droplet)).collect()
+    }
+
+    /// Returns the snapshots of a droplet that are available in its region, newest first.
+    pub fn snapshots_of(&self, droplet: &Droplet) -> impl Iterator<Item = &Image> {
+        let is_there = |image: &&Image| image.regions.is_empty() || image.regions.contains(&droplet.region);
+        self.snapshots.iter().filter(|image| image.droplet == Some(droplet.id)).filter(is_there)
+    }
+}
+
+impl Configured {
+    /// Returns the name of the cluster that a droplet belongs to.
+    pub fn cluster_of(&self, droplet: &Droplet) -> Option<&str> {
+        self.tags.iter().position(|tag| droplet.has_tag(tag)).map(|index| self.names[index].as_str())
+    }
+}
+
+/// Returns true if a load balancer has this droplet, even if that is off or was taken out of its cluster's own one.
+pub fn is_member(balancer: &LoadBalancer, droplet: &Droplet) -> bool {
+    match &balancer.membership {
+        Membership::ById => balancer.has(droplet.id),
+        Membership::ByTag(tag) => {
+            droplet.has_tag(tag) || tag.strip_prefix(SERVING).is_some_and(|cluster| droplet.has_tag(cluster))
+        }
+    }
+}
+
+/// Returns true if a droplet can be the base of a new cluster: no other program created it.
+pub fn is_manual(droplet: &Droplet) -> bool {
+    let is_managed = |tag: &String| owning_cluster(tag).is_some() || tag == "k8s" || tag.starts_with("k8s:");
+    !droplet.tags.iter().any(is_managed)
+}

@@ -1,0 +1,115 @@
+//! What is proposed for different accounts.
+
+use super::{Configured, Inventory, Proposal, ProposalError, Wanted, Wishes, propose};
+use crate::model::cluster::{Droplet, DropletId, Image, LoadBalancer, LoadBalancerId, Membership, ownership_tag};
+
+fn droplet(id: u64, name: &str, tags: &[&str]) -> Droplet {
+    Droplet { tags: tags.iter().map(|tag| (*tag).to_owned()).collect(), ..Droplet::example(id, name) }
+}
+
+fn balancer(name: &str, membership: Membership, members: &[u64]) -> LoadBalancer {
+    LoadBalancer {
+        id: LoadBalancerId(format!("id of {name}")),
+        name: name.to_owned(),
+        members: members.iter().map(|id| DropletId(*id)).collect(),
+        ..LoadBalancer::example(membership)
+    }
+}
+
+fn snapshot(id: u64, droplet: u64) -> Image {
+    let (name, regions) = (format!("snapshot {id}"), vec!["nyc3".to_owned()]);
+    let droplet = Some(DropletId(droplet));
+    Image { id, name, distribution: None, created_at: None, regions, min_disk_gib: 25, droplet }
+}
+
+fn proposal(inventory: &Inventory) -> Proposal {
+    propose(inventory, &Wishes::default(), &Configured::default()).unwrap()
+}
+
+#[test]
+fn the_droplets_behind_a_load_balancer_are_one_cluster() {
+    let inventory = Inventory {
+        droplets: vec![
+            droplet(1, "db", &["production"]),
+            droplet(2, "app-1", &["production", "app"]),
+            droplet(3, "app-2", &["production", "app"]),
+            droplet(4, "pool-x", &["k8s", "k8s:worker"]),
+        ],
+        load_balancers: vec![balancer("front", Membership::ById, &[2, 3])],
+        snapshots: vec![snapshot(8, 3), snapshot(7, 1)],
+        ..Inventory::default()
+    };
+    let found = proposal(&inventory);
+    assert_eq!((found.base.name.as_str(), found.others.len()), ("app-2", 1), "the one with a snapshot");
+    assert_eq!(found.tag, "app", "the database does not have this tag");
+    assert_eq!(found.snapshot, Wanted::Found(inventory.snapshots[0].clone()));
+    assert!(found.steps(false).is_empty(), "{:?}", found.steps(false));
+}
+
+#[test]
+fn a_droplet_of_an_autoscale_pool_is_never_the_base() {
+    let inventory = Inventory {
+        droplets: vec![droplet(1, "pool-1", &["web"]), droplet(2, "web-1", &["web"])],
+        load_balancers: vec![balancer("front", Membership::ById, &[1, 2])],
+        snapshots: vec![snapshot(8, 1)],
+        pool_members: vec![DropletId(1)],
+    };
+    let found = proposal(&inventory);
+    assert_eq!((found.base.name.as_str(), found.others.len()), ("web-1", 0));
+    let wishes = Wishes { base: Some("pool-1".to_owned()), ..Wishes::default() };
+    let error = propose(&inventory, &wishes, &Configured::default()).unwrap_err();
+    assert_eq!(error, ProposalError::InPool("pool-1".to_owned()));
+    let only_pool = Inventory { droplets: inventory.droplets[..1].to_vec(), ..inventory };
+    assert_eq!(propose(&only_pool, &Wishes::default(), &Configured::default()).unwrap_err(), error);
+}
+
+#[test]
+fn a_tag_that_other_droplets_have_is_not_used() {
+    let droplets = vec![droplet(1, "web-1", &["eu"]), droplet(2, "web-old", &["eu", "web"])];
+    let inventory = Inventory { droplets, ..Inventory::default() };
+    let wishes = Wishes { base: Some("web-1".to_owned()), ..Wishes::default() };
+    let found = propose(&inventory, &wishes, &Configured::default()).unwrap();
+    assert_eq!((found.tag.as_str(), found.clone_prefix.is_empty()), ("web-2", false));
+}
+
+#[test]
+fn a_droplet_that_is_off_still_belongs_to_its_load_balancer() {
+    let mut droplets = vec![droplet(1, "web-1", &["web"])];
+    droplets[0].status = crate::model::cluster::DropletStatus::Off;
+    let load_balancers = vec![balancer("web-lb", Membership::ByTag("web".to_owned()), &[])];
+    let inventory = Inventory { droplets, load_balancers, ..Inventory::default() };
+    assert_eq!(proposal(&inventory).load_balancer, Wanted::Found(inventory.load_balancers[0].clone()));
+}
+
+/// With another prefix, this machine and the one that created the clones would not respect each other's locks.
+#[test]
+fn a_cluster_that_another_machine_manages_keeps_its_clone_prefix() {
+    let clones = [ownership_tag("web:eu", "other"), ownership_tag("web", "node")];
+    let droplets = vec![
+        droplet(1, "web-1", &["web"]),
+        droplet(2, "eu001", &[&clones[0]]),
+        droplet(3, "node001", &["web", &clones[1]]),
+    ];
+    let load_balancers = vec![balancer("web-lb", Membership::ByTag("web".to_owned()), &[1, 3])];
+    let found = proposal(&Inventory { droplets, load_balancers, ..Inventory::default() });
+    assert_eq!((found.base.name.as_str(), found.clone_prefix.as_str()), ("web-1", "node"));
+}
+
+#[test]
+fn clones_and_configured_clusters_are_never_the_base_of_another_one() {
+    let clone = ownership_tag("web", "web");
+    let droplets = vec![droplet(1, "web-1", &["web"]), droplet(2, "web001", &["web", &clone]), droplet(3, "db", &[])];
+    let inventory = Inventory { droplets, ..Inventory::default() };
+    let web = || vec!["web".to_owned()];
+    let configured = Configured { names: web(), tags: web(), prefixes: web() };
+    let propose = |base: Option<&str>| {
+        let wishes = Wishes { base: base.map(str::to_owned), ..Wishes::default() };
+        super::propose(&inventory, &wishes, &configured)
+    };
+    assert!(
+        matches!(propose(None), Err(ProposalError::SeveralDroplets(found)) if found.len() == 1),
+        "it must be chosen"
+    );
+    assert_eq!(propose(Some("web001")), Err(ProposalError::AlreadyConfigured("web".to_owned())));
+    assert_eq!(propose(Some("db")).unwrap().tag, "db");
+}

@@ -1,0 +1,225 @@
+//! Removes the tags that dropscale keeps for a cluster, for `init --undo`. It changes nothing else.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future;
+
+use crate::control::observe::{ClusterObserver, MetricSelection};
+use crate::control::scaling::{Lease, Nonces, Stop};
+use crate::io::cloud::{CloudError, CloudErrorKind, ConsistentCloud, DynCloud, TagSummary};
+use crate::model::cluster::{
+    ClusterSpec, Database, Firewall, LoadBalancer, Observation, Presence, Role, Tag, TagValue, elapsed,
+    format_duration, format_time_left, plural,
+};
+use crate::model::policy::Refusal;
+use crate::util::sort::Sort;
+
+/// Why the tags are not removed, or not all of them.
+#[derive(Debug, thiserror::Error)]
+pub enum UndoError {
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    #[error("an operation is unfinished. Finish it first with `dropscale doctor --fix`")]
+    Unfinished,
+    #[error("a release is running. Wait for its end, or take it back with `dropscale deploy --undo`")]
+    Releasing,
+    #[error(
+        "{host} was last seen autoscaling this cluster {} ago, and may still do so. Stop dropscale there, and any timer that starts \
+         it. If it has stopped already, wait {}, or run `doctl compute tag delete {}`",
+        format_duration(*ago),
+        format_time_left(Presence::EXPIRY.saturating_sub(*ago)),
+        tags.join(" ")
+    )]
+    Scaled { host: String, ago: Duration, tags: Vec<String> },
+    #[error("the cluster has {}. Remove each with `dropscale down`, or pass --keep-clones", plural(*.0, "clone"))]
+    Clones(usize),
+    #[error("the cluster has changed since its tags were listed. Run the command again")]
+    Changed,
+    #[error(transparent)]
+    Cloud(#[from] CloudError),
+    #[error("{0}. Run the command again to remove the rest")]
+    Failed(String),
+}
+
+/// Why a tag of the cluster stays.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum KeptBecause {
+    #[error("the load balancer {0} uses it")]
+    LoadBalancer(String),
+    #[error("the firewall {0} uses it")]
+    Firewall(String),
+    #[error("the database {0} trusts it")]
+    Database(String),
+    #[error("a firewall may use it, and the token lacks the scope firewall:read")]
+    FirewallsUnknown,
+    #[error("it may belong to another cluster with the same prefix")]
+    Shared,
+}
+
+/// The tags that `init --undo` removes and keeps.
+#[derive(Debug)]
+pub struct TagRemoval {
+    pub observation: Observation,
+    /// In the order of their removal.
+    pub removed: Vec<String>,
+    pub kept: Vec<(String, KeptBecause)>,
+}
+
+/// What else in the account can depend on a tag.
+struct TagUsers<'a> {
+    databases: &'a [Database],
+    balancers: Vec<LoadBalancer>,
+    firewalls: Option<Vec<Firewall>>,
+    is_prefix_shared: bool,
+}
+
+impl TagRemoval {
+    /// Reads the cluster and lists its tags. `has_twin` says that another configured cluster has the same prefix.
+    pub async fn plan(
+        cloud: Arc<dyn DynCloud>,
+        spec: &Arc<ClusterSpec>,
+        keeps_clones: bool,
+        has_twin: bool,
+        databases: &[Database],
+    ) -> Result<Self, UndoError> {
+        let observation = observer(&cloud, spec).read().await?;
+        if let Some(lock) = observation.lock() {
+            return Err(Refusal::in_flight(lock, observation.at).into());
+        }
+        check(&observation, spec, keeps_clones)?;
+        let (tags, balancers, firewalls) = future::join3(cloud.tags(), cloud.load_balancers(), cloud.firewalls()).await;
+        let firewalls = match firewalls {
+            Err(error) if matches!(error.kind, CloudErrorKind::MissingScope { .. }) => None,
+            firewalls => Some(firewalls?),
+        };
+        let mut tags = tags?;
+        let is_twin = |tag: &TagSummary| match Tag::parse(&tag.name).map(|tag| tag.value) {
+            Some(TagValue::Ownership { cluster, prefix }) => {
+                !cluster.eq_ignore_ascii_case(&spec.tag) && prefix == spec.clone_prefix
+            }
+            _ => spec.is_named_by_prefix(&tag.name) && is_elsewhere(tag, &observation),
+        };
+        let users = TagUsers {
+            databases,
+            balancers: balancers?,
+            firewalls,
+            is_prefix_shared: has_twin || tags.iter().any(is_twin),
+        };
+        tags.retain(|tag| spec.is_named_by_prefix(&tag.name) || spec.is_named_by_tag(&tag.name));
+        // If this is interrupted, old records must not look like the current one, and no clone may outlive the version in use.
+        tags.stable_sort_by_key(|tag| (tag.droplets > 0, !spec.is_named_by_tag(&tag.name)));
+        let (mut removed, mut kept) = (Vec::new(), Vec::new());
+        for tag in tags {
+            match users.reason_to_keep(&tag, &observation, spec) {
+                Some(reason) => kept.push((tag.name, reason)),
+                None => removed.push(tag.name),
+            }
+        }
+        Ok(Self { observation, removed, kept })
+    }
+
+    /// Removes the tags under the lock. Otherwise a clone that is being created could lose the tag that makes it ours.
+    pub async fn carry_out(
+        &self,
+        cloud: &Arc<ConsistentCloud>,
+        spec: &Arc<ClusterSpec>,
+        nonces: &Nonces,
+    ) -> Result<(), UndoError> {
+        // Without a base droplet, no operation can start.
+        let lease = self.observation.base.map(|base| Lease::new(Arc::clone(cloud), Arc::clone(spec), base, nonces()));
+        let result = self.remove(cloud, spec, lease.as_ref()).await;
+        if let Some(lease) = lease {
+            lease.release().await;
+        }
+        result
+    }
+
+    async fn remove(
+        &self,
+        cloud: &Arc<ConsistentCloud>,
+        spec: &Arc<ClusterSpec>,
+        lease: Option<&Lease>,
+    ) -> Result<(), UndoError> {
+        if let Some(lease) = lease {
+            lease.acquire().await?;
+        }
+        let current = observer(cloud.client(), spec).with_writes_of(Arc::clone(cloud)).read().await?;
+        check(&current, spec, true)?;
+        let state = |seen: &Observation| {
+            (seen.members.iter().map(|it| it.droplet.id).collect::<BTreeSet<_>>(), seen.release.clone())
+        };
+        if state(&current) != state(&self.observation) {
+            return Err(UndoError::Changed);
+        }
+        for tag in &self.removed {
+            if let Some(lease) = lease {
+                lease.renew().await;
+                lease.check().await?;
+            }
+            cloud.delete_tag(tag).await.map_err(|error| {
+                if error.is_unauthorized() { error.into() } else { UndoError::Failed(error.to_string()) }
+            })?;
+        }
+        Ok(())
+    }
+}
+
+impl From<Stop> for UndoError {
+    fn from(stop: Stop) -> Self {
+        match stop {
+            Stop::Refused(refusal) => Self::Refused(refusal),
+            Stop::Failed { text, .. } => Self::Failed(text),
+        }
+    }
+}
+
+fn observer(cloud: &Arc<dyn DynCloud>, spec: &Arc<ClusterSpec>) -> ClusterObserver {
+    ClusterObserver::new(Arc::clone(cloud), Arc::clone(spec), MetricSelection::default())
+}
+
+fn check(observation: &Observation, spec: &ClusterSpec, keeps_clones: bool) -> Result<(), UndoError> {
+    observation.require_known_tags().map_err(Refusal::from)?;
+    let clones = observation.members.iter().filter(|member| member.role == Role::Clone).count();
+    if let Some(scaler) = observation.scaled_by() {
+        // A single run leaves the same tag as a service. A machine that still scales writes a deleted tag again.
+        let alive = observation.presences.iter().filter(|presence| presence.is_alive(observation.at));
+        let tags = alive.map(|presence| presence.tag(&spec.clone_prefix)).collect();
+        Err(UndoError::Scaled { host: scaler.host.clone(), ago: elapsed(scaler.at, observation.at), tags })
+    } else if observation.releasing.is_some() {
+        Err(UndoError::Releasing)
+    } else if observation.members.iter().any(|member| member.is_unfinished() || member.is_rolling()) {
+        Err(UndoError::Unfinished)
+    } else if clones > 0 && !keeps_clones {
+        Err(UndoError::Clones(clones))
+    } else {
+        Ok(())
+    }
+}
+
+/// Returns true if a droplet outside the cluster has the tag.
+fn is_elsewhere(tag: &TagSummary, observation: &Observation) -> bool {
+    tag.droplets > observation.members.iter().filter(|member| member.droplet.has_tag(&tag.name)).count() as u64
+}
+
+impl TagUsers<'_> {
+    fn reason_to_keep(&self, tag: &TagSummary, observation: &Observation, spec: &ClusterSpec) -> Option<KeptBecause> {
+        let uses = |firewall: &&Firewall| {
+            firewall.tags.iter().chain(&firewall.rule_tags).any(|used| used.eq_ignore_ascii_case(&tag.name))
+        };
+        if let Some(balancer) = self.balancers.iter().find(|balancer| balancer.selects(&tag.name)) {
+            Some(KeptBecause::LoadBalancer(balancer.name.clone()))
+        } else if let Some(firewall) = self.firewalls.iter().flatten().find(uses) {
+            Some(KeptBecause::Firewall(firewall.name.clone()))
+        } else if let Some(database) = self.databases.iter().find(|database| database.trusts_tag(&tag.name)) {
+            Some(KeptBecause::Database(database.name.clone()))
+        } else if spec.is_named_by_tag(&tag.name) {
+            // The other tags contain a time or a number, so no firewall is set up with them.
+            self.firewalls.is_none().then_some(KeptBecause::FirewallsUnknown)
+        } else {
+            (is_elsewhere(tag, observation) || (self.is_prefix_shared && tag.droplets == 0))
+                .then_some(KeptBecause::Shared)
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! What is published of the account.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::control::backtest::savings::{NoEstimate, Savings};
+use crate::control::observe::Gap;
+use crate::control::worker::ClusterState;
+use crate::model::cluster::{ClusterSpec, Group, GroupId, Resources, Timing};
+use crate::model::policy::Policy;
+
+/// The settings for watching an account.
+#[derive(Debug, Clone, Default)]
+pub struct AccountSetup {
+    /// How often the account is read, and when metrics are too old.
+    pub timing: Timing,
+    /// A group that follows the account from the start, before anything is read.
+    pub group: Option<Group>,
+}
+
+/// An account that is only watched.
+#[derive(Debug, Clone)]
+pub struct AccountState {
+    /// The whole account, and then each group that has been seen. They keep their places.
+    pub watched: Vec<ClusterState>,
+    /// The places of the current groups, in their order.
+    pub listed: Vec<usize>,
+    /// The latest listing.
+    pub resources: Arc<Resources>,
+    /// What could not be read.
+    pub gaps: Vec<Gap>,
+    /// The estimates that have finished.
+    pub savings: BTreeMap<GroupId, Arc<Result<Savings, NoEstimate>>>,
+    /// Whether metrics wait, to leave requests to other programs.
+    pub is_throttled: bool,
+    /// The name of the team, if the token may read it.
+    pub(crate) team: Option<String>,
+    /// Reasons why this may not be the account that the user expects.
+    pub(crate) warnings: Vec<String>,
+}
+
+impl AccountState {
+    pub(in crate::control::worker) fn new(setup: &AccountSetup, range: Duration) -> Self {
+        let resources = Arc::<Resources>::default();
+        let groups = [resources.group(&GroupId::Account)].into_iter().chain(setup.group.clone());
+        let watched = groups.map(|group| watch(group, &setup.timing, range)).collect();
+        let (listed, gaps, savings, team, warnings) = Default::default();
+        Self { watched, listed, resources, gaps, savings, is_throttled: false, team, warnings }
+    }
+
+    /// Returns true if the token may not read metrics.
+    pub fn lacks_metrics(&self) -> bool {
+        self.gaps.iter().any(|gap| gap.part == Gap::METRICS && gap.is_forbidden())
+    }
+
+    /// Returns true if it makes sense to ask what autoscaling would save there.
+    pub fn can_estimate(&self, group: &Group) -> bool {
+        let has_requests = group.balancer.as_ref().is_some_and(|balancer| balancer.forwards_http);
+        has_requests && group.manager.is_none() && !group.members.is_empty() && !self.lacks_metrics()
+    }
+}
+
+/// Returns a group that has not been read yet.
+pub(super) fn watch(group: Group, timing: &Timing, range: Duration) -> ClusterState {
+    let (spec, policy) = (ClusterSpec::watched(&group.name, timing.clone()), Policy::watched(&group, timing));
+    ClusterState { group: Some(Arc::new(group)), ..ClusterState::new(Arc::new(spec), Arc::new(policy), range) }
+}

@@ -1,0 +1,63 @@
+//! Commands from the user to the worker.
+
+use std::time::Duration;
+
+use super::ClusterSetup;
+use crate::control::scaling::Operation;
+use crate::model::cluster::DropletId;
+
+/// A command from the user. `cluster` is an index into [`AppState::clusters`](super::AppState).
+#[derive(Debug, Clone, PartialEq)]
+pub enum Command {
+    /// Refreshes everything now.
+    Refresh { cluster: usize },
+    /// Turns autoscaling on or off.
+    Auto { cluster: usize, on: bool },
+    /// Runs an operation. The user has confirmed it.
+    Run { cluster: usize, operation: Operation },
+    /// Refreshes this cluster at the full rate, and the others less often.
+    Focus { cluster: usize },
+    /// Says what is on the screen while the account or one of its groups has the focus. Only this gets metrics.
+    Show {
+        droplets: Vec<DropletId>,
+        /// The groups, the selected one first.
+        groups: Vec<usize>,
+    },
+    /// Sets how much history is kept.
+    Range {
+        cluster: usize,
+        /// How far back it goes.
+        range: Duration,
+    },
+    /// Fetches details of a droplet until the next such command.
+    Inspect {
+        cluster: usize,
+        /// The droplet, or `None` to stop.
+        droplet: Option<DropletId>,
+    },
+    /// Uses a changed configuration as soon as no operation is running.
+    Configure {
+        cluster: usize,
+        /// Its new configuration. It does not turn autoscaling on or off.
+        setup: ClusterSetup,
+    },
+    /// Reports a problem with a changed configuration.
+    ReportConfiguration { cluster: usize, problem: String },
+    /// Changes the simulated cloud of the demo.
+    Demo(DemoCommand),
+}
+
+/// A change to the simulated cloud of the demo.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum DemoCommand {
+    /// Multiplies the traffic of the scenario.
+    Load(f64),
+    /// Powers a droplet off, like a crash.
+    KillDroplet(DropletId),
+    /// Lets the application on a droplet fail.
+    BreakDroplet(DropletId),
+    /// Starts or stops a runaway process on a droplet.
+    Runaway(DropletId),
+    /// Starts or ends an outage of the API.
+    Outage(bool),
+}

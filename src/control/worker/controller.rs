@@ -1,0 +1,276 @@
+//! Reads one cluster, decides what to do, and does it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, OptionFuture};
+use jiff::Timestamp;
+
+use super::drains::Drains;
+use super::operation::OperationRunner;
+use super::presence::announce;
+use super::upgrade::{Upgrade, adopt_former_clones};
+use crate::control::journal::{Journal, JournalWriter};
+use crate::control::next::{Goal, Situation, decided_change};
+use crate::control::observe::{ClusterObserver, MetricSelection, Samples};
+use crate::control::scaling::{Change, Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags};
+use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
+use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, Series, parse_releasing};
+use crate::model::findings::{Finding, findings, other_limits};
+use crate::model::policy::{Decision, ForecastMode, Policy, ScalingAction, ScalingMode, decide};
+
+/// How often the whole account is searched for unused tags.
+const TAG_SEARCH_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// A cluster at one moment, and what to do about it.
+#[derive(Debug, Clone)]
+pub struct Evaluation {
+    pub observation: Arc<Observation>,
+    pub decision: Arc<Decision>,
+    pub findings: Arc<Vec<Finding>>,
+    /// The policy with the limits that apply now.
+    pub policy: Arc<Policy>,
+}
+
+impl Evaluation {
+    /// Returns the change that the decision asks for.
+    pub fn change(&self) -> Option<Change> {
+        decided_change(&self.decision)
+    }
+
+    pub(crate) fn situation<'a>(&'a self, spec: &'a ClusterSpec) -> Situation<'a> {
+        Situation { observation: &self.observation, spec, policy: &self.policy }
+    }
+
+    /// Returns the goal of autoscaling after this evaluation.
+    pub(crate) fn goal(&self) -> Goal {
+        Goal::Autoscale(Arc::clone(&self.decision))
+    }
+}
+
+type SaveRequests = Arc<dyn Fn(&Series) + Send + Sync>;
+
+pub(crate) struct ClusterController {
+    pub(super) spec: Arc<ClusterSpec>,
+    /// The configured policy.
+    pub(super) policy: Arc<Policy>,
+    pub(super) cloud: Arc<dyn DynCloud>,
+    pub(super) observer: ClusterObserver,
+    pub(super) drains: Drains,
+    /// What the fast path has measured, for the next evaluation.
+    pub(super) live: Option<LiveLoad>,
+    nonces: Nonces,
+    journal: Journal,
+    next_tag_search: Option<Timestamp>,
+    save_requests: Option<SaveRequests>,
+    /// Whether there may be clones of version `2f7c62e` that this controller has to adopt.
+    must_upgrade: bool,
+}
+
+impl ClusterController {
+    /// Returns a controller that also reads the metrics in `shown`. `range` is the period that the history covers.
+    pub fn new(
+        cloud: Arc<dyn DynCloud>,
+        spec: Arc<ClusterSpec>,
+        policy: Arc<Policy>,
+        shown: &[Metric],
+        range: Duration,
+        nonces: Nonces,
+    ) -> Self {
+        let health_range = policy.replace_unhealthy_after.unwrap_or_default();
+        let selection = MetricSelection {
+            essential: policy.metrics().collect(),
+            shown: Vec::new(),
+            range,
+            health_range,
+            has_forecast: policy.forecast != ForecastMode::Off,
+        };
+        let observer = ClusterObserver::new(Arc::clone(&cloud), Arc::clone(&spec), selection)
+            .with_own_metrics(&policy.own_metrics);
+        let journal = Journal::new(&spec.name, cloud.clock().clone(), None);
+        let mut controller = Self {
+            spec,
+            policy,
+            cloud,
+            observer,
+            nonces,
+            journal,
+            drains: Drains::default(),
+            live: None,
+            next_tag_search: None,
+            save_requests: None,
+            must_upgrade: false,
+        };
+        controller.show(shown, range);
+        controller
+    }
+
+    /// Records operations and decisions.
+    #[must_use]
+    pub fn with_journal(self, journal_writer: Option<Arc<JournalWriter>>) -> Self {
+        let journal = Journal::new(&self.spec.name, self.cloud.clock().clone(), journal_writer);
+        Self { journal, ..self }
+    }
+
+    /// Shares its writes with this handle, and shows those of the handle.
+    pub(crate) fn with_writes_of(self, cloud: Arc<ConsistentCloud>) -> Self {
+        Self { observer: self.observer.with_writes_of(cloud), ..self }
+    }
+
+    /// Lets evaluations go on without slow health checks.
+    pub(super) fn with_checks_beside_refresh(self) -> Self {
+        Self { observer: self.observer.with_checks_beside_refresh(), ..self }
+    }
+
+    /// Starts with the requests that the forecast needs, and gives the current ones to `save` after each evaluation.
+    #[must_use]
+    pub fn with_requests(self, requests: Series, save: SaveRequests) -> Self {
+        Self { observer: self.observer.with_requests(requests), save_requests: Some(save), ..self }
+    }
+
+    /// Adopts the clones of version `2f7c62e` in the next evaluation, unless the policy only gives advice.
+    #[must_use]
+    pub fn with_upgrade(self, is_allowed: bool) -> Self {
+        Self { must_upgrade: is_allowed && self.policy.mode != ScalingMode::Advise, ..self }
+    }
+
+    /// Sets the metrics to read in addition to those of the policy, and the period that their history covers.
+    pub fn show(&mut self, metrics: &[Metric], range: Duration) {
+        let essential: Vec<Metric> = self.policy.metrics().collect();
+        let others = metrics.iter().filter(|metric| !essential.contains(metric));
+        self.observer.set_shown(others.copied().collect());
+        self.observer.set_range(range);
+    }
+
+    /// Looks up the ids of load balancer and snapshot again in the next evaluation.
+    pub fn clear_name_cache(&mut self) {
+        self.observer.clear_name_cache();
+    }
+
+    /// Returns the history of the metrics and the period that it covers.
+    pub fn history(&self) -> (&Samples, Duration) {
+        (self.observer.samples(), self.observer.range())
+    }
+
+    /// Reads the cluster and decides. Changes nothing but the tags of clones that [`Self::with_upgrade`] adopts.
+    pub fn evaluate(&mut self) -> BoxFuture<'_, Result<Evaluation, CloudError>> {
+        Box::pin(async move {
+            let mut observation = self.observer.observe().await?;
+            if self.prepare(&observation).await {
+                observation = self.observer.observe().await?;
+            }
+            if let Some(save) = &self.save_requests {
+                save(&observation.requests);
+            }
+            observation.live = self.live.take();
+            let policy = Arc::new(self.policy.in_force(&observation));
+            let mut decision = decide(&observation, &self.spec, &policy);
+            if decision.wanted == ScalingAction::Up && policy.room(&observation, &self.spec).0 > 0 {
+                Box::pin(self.observer.count_other_droplets(&mut observation)).await;
+                decision = decide(&observation, &self.spec, &policy);
+            }
+            let mut findings = findings(&observation, &self.spec, &policy);
+            findings.extend(other_limits(&observation, &self.policy));
+            Ok(Evaluation {
+                decision: Arc::new(decision),
+                findings: Arc::new(findings),
+                observation: Arc::new(observation),
+                policy,
+            })
+        })
+    }
+
+    /// Adds the droplets outside the cluster to an evaluation, for an addition that a person requests. They count for the account's limit.
+    pub(crate) async fn count_other_droplets(&mut self, evaluation: &Evaluation) -> Evaluation {
+        let mut observation = (*evaluation.observation).clone();
+        Box::pin(self.observer.count_other_droplets(&mut observation)).await;
+        Evaluation { observation: Arc::new(observation), ..evaluation.clone() }
+    }
+
+    /// Reads what the start of a release is checked against. Like [`Self::evaluate`], but without metrics.
+    pub async fn read_for_release(&mut self) -> Result<Observation, CloudError> {
+        let observation = self.observer.read_for_release().await?;
+        if self.prepare(&observation).await { self.observer.read_for_release().await } else { Ok(observation) }
+    }
+
+    /// Gives the journal the account, and adopts former clones. Returns true if that has changed the cluster.
+    async fn prepare(&mut self, observation: &Observation) -> bool {
+        self.journal.set_account(observation.account_id.clone());
+        if !self.must_upgrade {
+            return false;
+        }
+        let upgrade =
+            adopt_former_clones(&self.observer.cloud().strict(), &self.spec, observation, &self.journal, &self.nonces)
+                .await;
+        self.must_upgrade = upgrade == Upgrade::Delayed;
+        upgrade == Upgrade::Complete { has_adopted: true }
+    }
+
+    /// Deletes expired tags from the base droplet, and once an hour unused tags from the account.
+    pub async fn clean_up(&mut self, observation: &Observation) {
+        if observation.require_known_tags().is_err() {
+            return;
+        }
+        let mut tags = expired_tags(observation, &self.spec, &self.policy);
+        if self.next_tag_search.is_none_or(|next| observation.at >= next) {
+            tags.extend(self.find_unused_tags(observation.at).await);
+        }
+        // The base droplet may have lost it a moment ago.
+        tags.retain(|tag| observation.releasing.is_none() || parse_releasing(&self.spec.clone_prefix, tag).is_none());
+        if tags.is_empty() {
+            return;
+        }
+        match delete_each_tag(&*self.cloud, &tags).await {
+            Ok(()) => tracing::debug!(?tags, "deleted expired tags"),
+            Err(error) => tracing::warn!(cluster = self.spec.name, "Cannot delete expired tags: {error}"),
+        }
+    }
+
+    async fn find_unused_tags(&mut self, now: Timestamp) -> Vec<String> {
+        let (spec, policy) = (&self.spec, &self.policy);
+        let (mut tags, mut wait) = (Vec::new(), TAG_SEARCH_INTERVAL);
+        match self.cloud.tags().await {
+            Ok(all) => {
+                tags = unused_tags(&all, spec, policy, now);
+                if has_recent_unused_tags(&all, spec) {
+                    wait = spec.timing.longest_operation().max(policy.scaling_interval).min(wait);
+                }
+            }
+            Err(error) => tracing::warn!(cluster = self.spec.name, "Cannot list the account's tags: {error}"),
+        }
+        self.next_tag_search = now.checked_add(wait).ok();
+        tags
+    }
+
+    /// Returns a runner for an operation, so that this controller can keep refreshing.
+    pub(crate) fn runner(&self) -> OperationRunner {
+        OperationRunner {
+            cloud: Arc::clone(&self.cloud),
+            spec: Arc::clone(&self.spec),
+            policy: Arc::clone(&self.policy),
+            nonces: Arc::clone(&self.nonces),
+            observer: self.observer.fork(),
+            journal: self.journal.clone(),
+        }
+    }
+
+    /// Stops the machines that would add clones without `clone.prepare`, even before this one's first operation.
+    pub(super) fn demand_preparation(&self, observation: &Observation) -> Option<impl Future<Output = ()> + use<>> {
+        let (tag, base) = (self.observer.missing_preparation_tag()?.clone(), observation.base?);
+        let (cloud, cluster) = (Arc::clone(self.observer.cloud()), self.spec.name.clone());
+        Some(async move {
+            if let Err(error) = cloud.add_tag(&tag, base).await {
+                tracing::debug!(cluster, "Cannot tell other machines about `clone.prepare`: {error}");
+            }
+        })
+    }
+
+    /// Tells other machines that this one scales the cluster, and deletes expired tags.
+    pub(crate) async fn start_round(&mut self, observation: &Observation) {
+        if self.policy.mode != ScalingMode::Advise {
+            announce(&*self.cloud, &self.spec, &self.policy, observation, true).await;
+            OptionFuture::from(self.demand_preparation(observation)).await;
+            self.clean_up(observation).await;
+        }
+    }
+}

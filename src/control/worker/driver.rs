@@ -1,0 +1,358 @@
+//! The one loop of the commands: read the cluster, ask `next`, run an operation or wait, and again. The service has an event loop
+//! instead, which asks the same function.
+//!
+//! The rules are the same for every goal:
+//! - A stop ends a wait at once. An operation gets [`STOP_TIMEOUT`] to release its lock.
+//! - A rejected token ends it. After any other error of the API, it reads again.
+//! - It gives up after [`PATIENCE`] of errors or obstacles. What ends without help is waited for: it says what it waits for, and repeats that every few minutes.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::ClusterController;
+use crate::control::next::{Attempts, Delay, Goal, Next, NextOperation, Obstacle, Situation, next};
+use crate::control::scaling::{OperationState, Outcome, Reporter};
+use crate::io::cloud::CloudError;
+use crate::model::cluster::{Nonce, Observation};
+use crate::model::policy::Refusal;
+use crate::model::release::{StepAction, Waiting};
+
+/// How long errors or obstacles may keep a goal from making progress.
+const PATIENCE: Duration = Duration::from_secs(600);
+
+/// How long an interrupted operation may take to release its lock.
+const STOP_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// How long a single run waits for drain commands.
+const DRAIN_PATIENCE: Duration = Duration::from_secs(30);
+
+const REMINDER_INTERVAL: Duration = Duration::from_secs(300);
+
+/// Receives what the driver does and waits for.
+pub(crate) type Say<'a> = &'a (dyn Fn(&str) + Sync);
+
+/// Why a goal was not reached.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Halt {
+    /// Waiting would not help.
+    Blocked(Box<Obstacle>),
+    /// There was no progress for too long, for this reason.
+    GaveUp(String),
+    Unauthorized(CloudError),
+    /// It was stopped while no operation ran.
+    Stopped,
+    /// It was stopped, and the last operation has ended early.
+    Interrupted,
+    /// It was stopped, and an operation did not end in time.
+    Abandoned,
+}
+
+/// Pursues goals on one cluster, one after another.
+pub(crate) struct Driver<'a> {
+    pub(super) controller: &'a mut ClusterController,
+    pub(super) say: Say<'a>,
+    report: Reporter,
+    stop: CancellationToken,
+    /// The cluster as it was last known.
+    pub observation: Option<Arc<Observation>>,
+    /// Whether nothing has happened since the cluster was read.
+    is_current: bool,
+    attempts: Attempts,
+    /// The lock of the last operation, which lists may still show.
+    own_lock: Option<Nonce>,
+    /// What the last message was about, and its time.
+    said: Option<(String, Instant)>,
+    stalled_since: Option<Instant>,
+    /// The start of the current outage.
+    unread_since: Option<Instant>,
+    /// Why the last operation was refused, until the next response shows whether another machine was only faster.
+    refusal: Option<String>,
+    /// The highest number of a release so far, and when it was first read.
+    newest_release: (Option<u32>, Instant),
+}
+
+impl<'a> Driver<'a> {
+    pub fn new(controller: &'a mut ClusterController, say: Say<'a>, report: Reporter, stop: CancellationToken) -> Self {
+        Self {
+            controller,
+            say,
+            report,
+            stop,
+            observation: None,
+            is_current: false,
+            attempts: Attempts::default(),
+            own_lock: None,
+            said: None,
+            stalled_since: None,
+            unread_since: None,
+            refusal: None,
+            newest_release: (None, Instant::now()),
+        }
+    }
+
+    /// Starts from what the caller has just read.
+    pub fn knowing(self, observation: Option<Arc<Observation>>) -> Self {
+        Self { is_current: observation.is_some(), observation, ..self }
+    }
+
+    /// Works towards a goal until nothing more is to be done. Also returns the operations that this took, whatever their results.
+    pub async fn pursue(&mut self, goal: &Goal) -> (Result<(), Halt>, Vec<OperationState>) {
+        let end = self.follow(goal).await;
+        self.is_current = false;
+        (end, std::mem::take(&mut self.attempts).operations)
+    }
+
+    fn follow<'b>(&'b mut self, goal: &'b Goal) -> BoxFuture<'b, Result<(), Halt>> {
+        Box::pin(async move {
+            let (spec, mut last) = (Arc::clone(&self.controller.spec), None);
+            loop {
+                let Some(observation) = self.look(goal).await? else { continue };
+                let policy = self.controller.policy.in_force(&observation);
+                let situation = Situation { observation: &observation, spec: &spec, policy: &policy };
+                if goal.asks_workers(situation, &self.attempts) {
+                    self.controller.start_drains(&observation);
+                }
+                let answer = next(goal, situation, &self.attempts);
+                let operation = match (answer.clone(), last.take()) {
+                    (answer, _) if goal.is_ended_at(&answer) => return Ok(()),
+                    // An operation that has not changed anything is repeated only after a while.
+                    (Next::Do(operation), last) if last.as_ref() != Some(&operation) => operation,
+                    // It plans again with the lock, and the journal gets its refusal.
+                    (Next::Blocked(Obstacle::Refused(Some(order), _)), _) if matches!(goal, Goal::Autoscale(_)) => {
+                        order.into()
+                    }
+                    _ => {
+                        self.wait(answer, situation).await?;
+                        continue;
+                    }
+                };
+                if self.run(goal, &operation, &observation).await? {
+                    return Ok(());
+                }
+                last = Some(operation);
+            }
+        })
+    }
+
+    /// Reads what the goal needs. Returns `None` after an outdated response or an error, once it is time for the next attempt.
+    async fn look(&mut self, goal: &Goal) -> Result<Option<Arc<Observation>>, Halt> {
+        if std::mem::take(&mut self.is_current) {
+            return Ok(self.observation.clone());
+        }
+        let controller = &mut *self.controller;
+        let read = async {
+            match goal {
+                Goal::Deploy(_) => controller.read_for_release().await,
+                Goal::Autoscale(_) | Goal::Roll(_) | Goal::Release(_) => controller.observer.read_with_health().await,
+                Goal::Request(_) | Goal::Finish(_) | Goal::Repair | Goal::Discard(..) => {
+                    controller.observer.read().await
+                }
+            }
+        };
+        let read = unless_stopped(&self.stop, Box::pin(read)).await?;
+        self.accept(read).await
+    }
+
+    /// Like [`Self::look`], for only the droplets and their tags.
+    pub(super) async fn glance(&mut self) -> Result<Option<Arc<Observation>>, Halt> {
+        let read = unless_stopped(&self.stop, self.controller.observer.read()).await?;
+        self.accept(read).await
+    }
+
+    async fn accept(&mut self, read: Result<Observation, CloudError>) -> Result<Option<Arc<Observation>>, Halt> {
+        let timing = &self.controller.spec.timing;
+        let (step_poll, poll) = (timing.step_poll, timing.poll);
+        self.unread_since.take_if(|_| read.is_ok());
+        match read {
+            Ok(observation) if self.is_outdated(&observation) => self.sleep(step_poll).await.map(|()| None),
+            Ok(observation) => {
+                let refusal = self.refusal.take().filter(|_| observation.lock().is_none());
+                self.observation = Some(Arc::new(observation));
+                refusal.map_or(Ok(()), |why| self.check_patience(why)).map(|()| self.observation.clone())
+            }
+            Err(error) if error.is_unauthorized() => Err(Halt::Unauthorized(error)),
+            Err(error) => {
+                self.say_once("unread", &format!("{}. Retrying", error.explain()));
+                check_patience(&mut self.unread_since, error.explain())?;
+                self.sleep(poll).await.map(|()| None)
+            }
+        }
+    }
+
+    /// Returns true for a response that is older than an earlier one. In it, a release could seem to have ended.
+    fn is_outdated(&mut self, observation: &Observation) -> bool {
+        let number = observation.release.as_ref().map(|release| release.number);
+        if number > self.newest_release.0 {
+            self.newest_release = (number, Instant::now());
+        }
+        let (newest, read_at) = self.newest_release;
+        number < newest && read_at.elapsed() < self.controller.spec.timing.longest_lag()
+    }
+
+    /// Runs an operation. Returns true if that ends the goal.
+    async fn run(&mut self, goal: &Goal, operation: &NextOperation, observation: &Observation) -> Result<bool, Halt> {
+        if let Some(text) = &operation.announcement {
+            self.say_once(text, text);
+        }
+        unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, operation, observation))).await?;
+        let running =
+            self.controller.runner().run(operation.order.clone(), Arc::clone(&self.report), self.stop.clone());
+        let state = tokio::select! {
+            biased;
+            state = running => state,
+            () = self.stop.cancelled().then(|()| sleep(STOP_TIMEOUT)) => return Err(Halt::Abandoned),
+        };
+        let (is_end, outcome) = (goal.is_ended_by(&operation.order, &state), state.outcome.clone());
+        self.own_lock = Some(state.nonce.clone());
+        self.attempts.operations.push(state);
+        let Some(outcome) = outcome.filter(|_| !self.stop.is_cancelled()) else { return Err(Halt::Interrupted) };
+        // The caller reports the end, and all results of the other goals.
+        let is_told = matches!(goal, Goal::Roll(_) | Goal::Deploy(_) | Goal::Release(_) | Goal::Discard(..));
+        let is_last = if outcome.is_done() { operation.step == Some(StepAction::Finish) } else { is_end };
+        if is_told && !is_last {
+            self.say_once(outcome.text(), outcome.text());
+        }
+        match outcome {
+            Outcome::Done(_) => self.stalled_since = None,
+            _ if is_end => {}
+            Outcome::Refused(text) => self.refusal = Some(text),
+            Outcome::Failed(text) => self.check_patience(text)?,
+        }
+        Ok(is_end)
+    }
+
+    async fn prepare(&mut self, goal: &Goal, operation: &NextOperation, observation: &Observation) {
+        if operation.accepts_version() {
+            self.compare_versions(observation).await;
+        } else if matches!(goal, Goal::Deploy(_)) {
+            self.controller.clean_up(observation).await;
+        }
+    }
+
+    /// Says why no operation runs, and waits until it is time to look again.
+    async fn wait(&mut self, answer: Next, situation: Situation<'_>) -> Result<(), Halt> {
+        let (observation, timing) = (situation.observation, &situation.spec.timing);
+        let has_own_lock = observation.lock().is_some_and(|lock| Some(&lock.nonce) == self.own_lock.as_ref());
+        if has_own_lock && self.said.as_ref().is_some_and(|(_, at)| at.elapsed() < timing.poll) {
+            return self.sleep(observation.refresh_interval(timing.step_poll)).await;
+        }
+        let text = answer.describe(situation);
+        match answer {
+            Next::Blocked(Obstacle::Release(blockage)) => {
+                self.say_once(&blockage.way_out(), &text);
+                self.check_patience(blockage.to_string())?;
+            }
+            Next::Blocked(obstacle) => return Err(Halt::Blocked(Box::new(obstacle))),
+            Next::Wait(delay) => {
+                self.stalled_since.take_if(|_| is_progress(&delay, observation));
+                self.say_once(topic(&delay).unwrap_or(&text), &text);
+                match delay {
+                    Delay::Lock(_) => return self.wait_for_lock().await,
+                    Delay::DrainCommand(_) => {
+                        self.controller.start_drains(observation);
+                        self.attempts.has_asked_workers = true;
+                        self.is_current = !self.wait_for_drains(DRAIN_PATIENCE).await?;
+                        return Ok(());
+                    }
+                    // If another machine has reported it idle, late lists do not show that yet.
+                    Delay::Jobs(_) if self.wait_for_drains(timing.poll).await? => {
+                        return self.sleep(timing.step_poll).await;
+                    }
+                    Delay::Jobs(_) => return self.sleep(timing.poll / 3).await,
+                    Delay::Autoscaling(_) | Delay::Creation(_) | Delay::HealthChecks(_) | Delay::Release(_) => {}
+                }
+            }
+            Next::Do(_) | Next::Done => {}
+        }
+        self.sleep(observation.refresh_interval(timing.poll)).await
+    }
+
+    /// Looks often, because autoscaling may soon take the lock again.
+    async fn wait_for_lock(&mut self) -> Result<(), Halt> {
+        while let Some(observation) = self.observation.clone()
+            && let Some(lock) = observation.lock()
+        {
+            self.say_once("lock", &format!("Waiting: {}", Refusal::in_flight(lock, observation.at)));
+            self.sleep(observation.refresh_interval(self.controller.spec.timing.step_poll * 2)).await?;
+            self.glance().await?;
+        }
+        Ok(())
+    }
+
+    async fn wait_for_drains(&mut self, longest: Duration) -> Result<bool, Halt> {
+        unless_stopped(&self.stop, self.controller.wait_for_drains(longest)).await
+    }
+
+    async fn sleep(&mut self, duration: Duration) -> Result<(), Halt> {
+        timeout(duration, self.stop.cancelled()).await.map_or(Ok(()), |()| Err(Halt::Stopped))
+    }
+
+    fn check_patience(&mut self, why: String) -> Result<(), Halt> {
+        check_patience(&mut self.stalled_since, why)
+    }
+
+    /// Says something, unless the last message was recent and had the same topic.
+    fn say_once(&mut self, topic: &str, text: &str) {
+        if self.said.as_ref().is_none_or(|(last, at)| last != topic || at.elapsed() >= REMINDER_INTERVAL) {
+            (self.say)(text);
+            self.said = Some((topic.to_owned(), Instant::now()));
+        }
+    }
+}
+
+/// Gives up if an obstacle has lasted too long.
+fn check_patience(since: &mut Option<Instant>, why: String) -> Result<(), Halt> {
+    if since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE { Err(Halt::GaveUp(why)) } else { Ok(()) }
+}
+
+/// Runs `work` to its end, with a token that is cancelled when `stop` resolves.
+pub(crate) async fn cancelled_by<W: Future>(
+    stop: impl Future<Output = ()>,
+    work: impl FnOnce(CancellationToken) -> W,
+) -> W::Output {
+    let token = CancellationToken::new();
+    let mut work = pin!(work(token.clone()));
+    tokio::select! {
+        biased;
+        () = stop => token.cancel(),
+        result = &mut work => return result,
+    }
+    work.await
+}
+
+async fn unless_stopped<T>(stop: &CancellationToken, work: impl Future<Output = T>) -> Result<T, Halt> {
+    tokio::select! {
+        biased;
+        () = stop.cancelled() => Err(Halt::Stopped),
+        result = work => Ok(result),
+    }
+}
+
+/// Returns false for what others do meanwhile, such as scaling during a release.
+fn is_progress(delay: &Delay, observation: &Observation) -> bool {
+    match delay {
+        Delay::Lock(_) | Delay::Autoscaling(_) | Delay::HealthChecks(_) | Delay::Release(Waiting::Lock(_)) => false,
+        Delay::Release(Waiting::Start(_) | Waiting::Removal(_) | Waiting::Verdict) => {
+            observation.replacements().next().is_some()
+        }
+        Delay::Release(Waiting::Pause(_) | Waiting::Doubt(_) | Waiting::Jobs(_))
+        | Delay::Creation(_)
+        | Delay::DrainCommand(_)
+        | Delay::Jobs(_) => true,
+    }
+}
+
+/// Names the messages that count down, so that they are not repeated for each new number.
+fn topic(delay: &Delay) -> Option<&'static str> {
+    match delay {
+        Delay::Lock(_) | Delay::Release(Waiting::Lock(_)) => Some("lock"),
+        Delay::Release(Waiting::Pause(_)) => Some("pause"),
+        _ => None,
+    }
+}

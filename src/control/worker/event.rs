@@ -1,0 +1,432 @@
+//! The events of a cluster.
+
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::ser::{Serialize, SerializeStruct, Serializer};
+
+use super::{ClusterState, ConnectionState};
+use crate::control::scaling::{OperationKind, Outcome};
+use crate::io::cloud::{CloudError, Usage, WrongClock};
+use crate::model::cluster::{DropletId, Sample, ScalingRecord, elapsed, format_duration, plural};
+use crate::model::findings::{Finding, Level, RESOLVED};
+use crate::model::policy::{Decision, Refusal};
+use crate::util::sort::Sort;
+use crate::util::text::clean;
+
+/// Older events are dropped.
+const MAX_EVENTS: usize = 1000;
+
+/// A scaling record explains the changes in the number of droplets within this time.
+const SAME_CHANGE: Duration = Duration::from_secs(600);
+
+/// Something that happened to a cluster.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Event {
+    /// Identifies it within its cluster. Rises with each event.
+    pub id: u64,
+    /// The time, by the server's clock; the last time if it happened repeatedly.
+    pub at: Timestamp,
+    /// The kind of event, with its details.
+    pub kind: EventKind,
+    /// How many times in a row it happened.
+    pub count: u32,
+}
+
+/// A kind of event, with its details.
+#[derive(Debug, Clone, PartialEq)]
+pub enum EventKind {
+    /// Autoscaling was turned on or off.
+    Autoscaling {
+        on: bool,
+    },
+    /// Autoscaling could not be turned on.
+    AutoscalingRefused(Refusal),
+    /// The policy recommends scaling, and nothing acts on it.
+    Recommendation {
+        decision: Arc<Decision>,
+        is_autoscaling: bool,
+    },
+    OperationStarted {
+        kind: &'static OperationKind,
+        /// The droplet to remove, if it was named.
+        droplet: Option<DropletId>,
+        reason: String,
+    },
+    OperationEnded {
+        kind: &'static OperationKind,
+        /// The droplet that it added or removed.
+        droplet: Option<DropletId>,
+        outcome: Outcome,
+    },
+    /// A changed configuration is used from now on.
+    Configured,
+    /// A changed configuration is not used, or only a part of it.
+    ConfigurationProblem(String),
+    /// An operation was not started.
+    OperationRefused {
+        kind: &'static OperationKind,
+        /// The droplet to remove, if it was named.
+        droplet: Option<DropletId>,
+        refusal: Refusal,
+    },
+    /// A confirmed operation was not started, because the previous one did not succeed.
+    OperationDropped(&'static OperationKind),
+    /// An operation ended because of a bug.
+    OperationCrashed(String),
+    /// The task that watches the cluster ended because of a bug. It restarts.
+    TaskCrashed(String),
+    /// The cluster cannot be read.
+    Disconnected(CloudError),
+    /// The cluster can be read again.
+    Reconnected {
+        after: Duration,
+    },
+    /// Droplets were added by others.
+    DropletsAdded {
+        droplets: Vec<DropletId>,
+        /// The names of the first and last ones.
+        names: String,
+    },
+    /// Droplets were removed by others.
+    DropletsRemoved {
+        droplets: Vec<DropletId>,
+        /// The names of the first and last ones.
+        names: String,
+    },
+    /// Another process has scaled the cluster, or an earlier one.
+    Scaled(ScalingRecord),
+    /// The number of serving droplets changed before this program started.
+    ServingChanged {
+        /// The number before.
+        from: usize,
+        /// The number after.
+        to: usize,
+    },
+    /// Something is wrong with the cluster.
+    Finding {
+        /// How important it is.
+        level: Level,
+        /// The droplet, if it is only about one.
+        droplet: Option<DropletId>,
+        /// The problem and what to do.
+        text: String,
+    },
+    /// A problem no longer exists.
+    FindingResolved {
+        /// The droplet, if it was only about one.
+        droplet: Option<DropletId>,
+        text: String,
+    },
+    ClockOff(WrongClock),
+    /// Most API requests of this hour are used up.
+    FewRequestsLeft(Usage),
+}
+
+impl EventKind {
+    /// How important it is.
+    pub fn level(&self) -> Level {
+        match self {
+            Self::Finding { level, .. } => *level,
+            // Another controller was faster.
+            Self::OperationEnded { kind, outcome: Outcome::Refused(_), .. } | Self::OperationRefused { kind, .. }
+                if kind.is_recovery() || *kind == OperationKind::REPLACE =>
+            {
+                Level::Info
+            }
+            Self::OperationEnded { kind, outcome: Outcome::Done(_), .. } if kind.only_starts_draining() => Level::Info,
+            // The steps succeed, but the release has not.
+            Self::OperationEnded { kind, outcome: Outcome::Done(_), droplet } if kind.is_going_back() => {
+                if droplet.is_some() { Level::Info } else { Level::Warning }
+            }
+            Self::OperationEnded { outcome: Outcome::Done(_), .. }
+            | Self::Reconnected { .. }
+            | Self::FindingResolved { .. } => Level::Done,
+            Self::Autoscaling { .. }
+            | Self::Recommendation { .. }
+            | Self::OperationStarted { .. }
+            | Self::DropletsAdded { .. }
+            | Self::Configured
+            | Self::Scaled(_)
+            | Self::ServingChanged { .. } => Level::Info,
+            Self::AutoscalingRefused(_)
+            | Self::ConfigurationProblem(_)
+            | Self::OperationEnded { outcome: Outcome::Refused(_), .. }
+            | Self::OperationRefused { .. }
+            | Self::OperationDropped(_)
+            | Self::DropletsRemoved { .. }
+            | Self::ClockOff(_)
+            | Self::FewRequestsLeft(_) => Level::Warning,
+            Self::OperationEnded { outcome: Outcome::Failed(_), .. }
+            | Self::OperationCrashed(_)
+            | Self::TaskCrashed(_)
+            | Self::Disconnected(_) => Level::Error,
+        }
+    }
+
+    /// Returns true if it is only logged with `-v`, because it requires no action.
+    fn is_detail(&self) -> bool {
+        match self {
+            Self::Finding { level, .. } => *level == Level::Info,
+            Self::Recommendation { decision, is_autoscaling } => {
+                let is_reported = |refusal: &Refusal| match refusal {
+                    // A finding says the same.
+                    Refusal::Incomplete { .. } => false,
+                    Refusal::AdviseOnly => true,
+                    _ => refusal.needs_attention(),
+                };
+                *is_autoscaling && !decision.blocked_by.iter().any(is_reported)
+            }
+            _ => false,
+        }
+    }
+
+    fn log(&self, cluster: &str) {
+        let text = self.text();
+        match self.level() {
+            _ if self.is_detail() => tracing::debug!(cluster, "{text}"),
+            Level::Info | Level::Done => tracing::info!(cluster, "{text}"),
+            Level::Warning => tracing::warn!(cluster, "{text}"),
+            Level::Error => tracing::error!(cluster, "{text}"),
+        }
+    }
+
+    /// Returns the droplet, if the event is about exactly one.
+    pub fn droplet(&self) -> Option<DropletId> {
+        match self {
+            Self::OperationStarted { droplet, .. }
+            | Self::OperationEnded { droplet, .. }
+            | Self::OperationRefused { droplet, .. }
+            | Self::Finding { droplet, .. }
+            | Self::FindingResolved { droplet, .. } => *droplet,
+            Self::DropletsAdded { droplets, .. } | Self::DropletsRemoved { droplets, .. } => match droplets[..] {
+                [droplet] => Some(droplet),
+                _ => None,
+            },
+            Self::Recommendation { decision, .. } => decision.target(),
+            _ => None,
+        }
+    }
+
+    /// Describes it in one line.
+    pub fn text(&self) -> String {
+        let text = match self {
+            Self::Autoscaling { on } => format!("Autoscaling is {}", if *on { "on" } else { "off" }),
+            Self::AutoscalingRefused(refusal) => format!("Autoscaling stays off: {refusal}"),
+            Self::Recommendation { decision, is_autoscaling: true } => decision.to_string(),
+            Self::Recommendation { decision, .. } => format!("Autoscaling is off here. Recommended: {decision}"),
+            Self::OperationStarted { kind, reason, .. } => {
+                format!("{} {}: {reason}", kind.name, if kind.removes_idle() { "continues" } else { "started" })
+            }
+            Self::OperationEnded { kind, outcome: Outcome::Done(text), .. }
+                if kind.is_of_release() || kind.is_of_pause() =>
+            {
+                text.clone()
+            }
+            Self::OperationEnded { kind, outcome, .. } => {
+                let result = match outcome {
+                    Outcome::Done(_) if kind.only_starts_draining() => "is waiting",
+                    Outcome::Done(_) => "finished",
+                    Outcome::Refused(_) => "refused",
+                    Outcome::Failed(_) => "failed",
+                };
+                format!("{} {result}: {}", kind.name, outcome.text())
+            }
+            Self::OperationRefused { kind, refusal, .. } => format!("{} refused: {refusal}", kind.name),
+            Self::OperationDropped(kind) => {
+                format!("{} was not started. Confirm it again if you still want it", kind.name)
+            }
+            Self::OperationCrashed(error) => {
+                format!(
+                    "Internal error during an operation. Run `dropscale doctor --fix` to finish or undo it ({error})"
+                )
+            }
+            Self::TaskCrashed(error) => format!("Internal error. This cluster is refreshed again in 10s ({error})"),
+            Self::Disconnected(error) => error.explain(),
+            Self::Reconnected { after } => format!("The cluster can be read again after {}", format_duration(*after)),
+            Self::DropletsAdded { droplets, names } => format!("{} joined the cluster", describe(droplets, names)),
+            Self::DropletsRemoved { droplets, names } => format!("{} left the cluster", describe(droplets, names)),
+            Self::Configured => "The changed configuration applies now".to_owned(),
+            Self::ConfigurationProblem(problem) => problem.clone(),
+            Self::Scaled(entry) => entry.to_string(),
+            Self::ServingChanged { from, to } => format!("{from} → {to} droplets serving"),
+            Self::Finding { text, .. } => text.clone(),
+            Self::FindingResolved { text, .. } => format!("{RESOLVED}: {text}"),
+            Self::ClockOff(clock) => {
+                format!("The local clock is {clock} the server's. dropscale uses the server's time")
+            }
+            Self::FewRequestsLeft(usage) => format!(
+                "{} of {} API requests are left this hour. Some metrics are updated less often",
+                usage.hour_left, usage.hour_limit
+            ),
+        };
+        clean(&text).into_owned()
+    }
+}
+
+/// Returns the name of a droplet, or the number of several with the names of the first and last ones.
+fn describe(droplets: &[DropletId], names: &str) -> String {
+    if droplets.len() == 1 { names.to_owned() } else { format!("{} ({names})", plural(droplets.len(), "droplet")) }
+}
+
+impl Event {
+    /// How important it is.
+    pub fn level(&self) -> Level {
+        self.kind.level()
+    }
+
+    /// Describes it in one line.
+    pub fn text(&self) -> String {
+        self.kind.text()
+    }
+}
+
+impl Serialize for Event {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut fields = serializer.serialize_struct("Event", 4)?;
+        fields.serialize_field("at", &self.at)?;
+        fields.serialize_field("level", &self.level())?;
+        fields.serialize_field("text", &self.text())?;
+        fields.serialize_field("count", &self.count)?;
+        fields.end()
+    }
+}
+
+impl ClusterState {
+    /// Returns all events, the newest first. What others did, and what happened before the first refresh, is known from the scaling records
+    /// and from the load balancer.
+    pub fn all_events(&self) -> impl Iterator<Item = Cow<'_, Event>> {
+        let first = self.events.first().map(|event| event.at);
+        let changes = changes(self.history.serving.samples());
+        let earlier = changes.filter(|change| first.is_none_or(|first| change.at < first) && !self.is_recorded(change));
+        let recorded = self.log.iter().filter(|entry| !self.was_operating(entry.at)).map(|entry| {
+            // These ids never collide with those of other events.
+            let id = entry.at.as_millisecond().unsigned_abs() + 1;
+            Event { id, at: entry.at, kind: EventKind::Scaled(entry.clone()), count: 1 }
+        });
+        let mut all: Vec<Cow<Event>> = self.events.iter().rev().map(Cow::Borrowed).collect();
+        all.extend(recorded.chain(earlier).map(Cow::Owned));
+        // Events of the same second keep their order.
+        all.stable_sort_by_key(|event| Reverse(event.at.as_second()));
+        all.into_iter()
+    }
+
+    /// Returns true if an event is about a problem that still exists, or about the running operation.
+    pub fn is_ongoing(&self, event: &Event) -> bool {
+        match &event.kind {
+            EventKind::Finding { droplet, level, .. } => {
+                // The text contains times, which have changed since. Without a droplet, it is about several, or about none.
+                let is_about = |finding: &Finding| droplet.is_none() || finding.droplet == *droplet;
+                let is_same = |finding: &Finding| finding.level() == *level && is_about(finding);
+                self.findings.iter().any(is_same)
+            }
+            EventKind::Disconnected(_) => matches!(self.connection, ConnectionState::Failing { .. }),
+            EventKind::OperationStarted { .. } => {
+                self.running().is_some_and(|operation| operation.started_at.as_second() <= event.at.as_second() + 1)
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns true if a scaling record explains a change in the number of serving droplets.
+    fn is_recorded(&self, change: &Event) -> bool {
+        let EventKind::ServingChanged { from, to } = change.kind else { return false };
+        let is_same = |entry: &ScalingRecord| {
+            (entry.from < entry.to) == (from < to) && elapsed(entry.at, change.at) <= SAME_CHANGE
+        };
+        self.log.iter().any(|entry| entry.at <= change.at && is_same(entry))
+    }
+
+    /// Returns true if an operation of this process was running then.
+    fn was_operating(&self, at: Timestamp) -> bool {
+        let mut known = self.events.iter().rev().filter(|event| event.at.as_second() <= at.as_second());
+        let state = known.find_map(|event| match event.kind {
+            EventKind::OperationStarted { .. } => Some(true),
+            EventKind::OperationEnded { .. } => Some(event.at.as_second() == at.as_second()),
+            _ => None,
+        });
+        state.unwrap_or(false)
+    }
+}
+
+/// Returns the changes in a number of droplets. Each is an event by itself, so that none changes when samples come and go.
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "numbers of droplets")]
+fn changes(counts: &[Sample]) -> impl Iterator<Item = Event> {
+    let steps = counts.windows(2).map(|pair| (pair[0].value as usize, pair[1].value as usize, pair[1].at));
+    steps.filter(|(from, to, _)| from != to).map(|(from, to, at)| {
+        // These ids never collide with those of recorded events, which start at 0.
+        let id = at.as_millisecond().unsigned_abs();
+        Event { id, at, kind: EventKind::ServingChanged { from, to }, count: 1 }
+    })
+}
+
+/// Adds an event to a cluster, and logs it. If it repeats the last one, only the count rises.
+pub(super) fn record(cluster: &mut ClusterState, at: Timestamp, kind: EventKind) {
+    if cluster.events.last().is_none_or(|last| last.kind != kind) {
+        kind.log(&cluster.spec.name);
+    }
+    add(&mut cluster.events, at, kind);
+}
+
+fn add(events: &mut Arc<Vec<Event>>, at: Timestamp, kind: EventKind) {
+    let events = Arc::make_mut(events);
+    match events.last_mut() {
+        Some(last) if last.kind == kind => {
+            last.count = last.count.saturating_add(1);
+            last.at = at;
+        }
+        last => {
+            let id = last.map_or(0, |last| last.id + 1);
+            events.push(Event { id, at, kind, count: 1 });
+        }
+    }
+    let surplus = events.len().saturating_sub(MAX_EVENTS);
+    events.drain(..surplus);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(second).unwrap()
+    }
+
+    #[test]
+    fn repeated_events_are_counted_with_the_time_of_the_last_one() {
+        let mut events = Arc::default();
+        for (second, on) in [(1, true), (2, true), (3, false), (4, true)] {
+            add(&mut events, at(second), EventKind::Autoscaling { on });
+        }
+        let counts: Vec<_> = events.iter().map(|event| (event.at, event.count)).collect();
+        assert_eq!(counts, [(at(2), 2), (at(3), 1), (at(4), 1)]);
+    }
+
+    #[test]
+    fn a_past_change_stays_when_older_samples_are_forgotten_and_newer_ones_arrive() {
+        let counts =
+            [6.0, 5.0, 4.0, 3.0].into_iter().zip(0..).map(|(value, minute)| Sample { at: at(minute * 60), value });
+        let counts: Vec<Sample> = counts.collect();
+        let [before, after] =
+            [&counts[..3], &counts[1..]].map(|counts| changes(counts).find(|event| event.at == at(120)));
+        assert!(before.is_some() && before == after, "{before:?}, {after:?}");
+    }
+
+    #[test]
+    fn only_the_newest_events_are_kept() {
+        let mut events = Arc::default();
+        for second in 0..1500 {
+            add(&mut events, at(second), EventKind::OperationCrashed(second.to_string()));
+        }
+        assert_eq!((events.len(), events[0].at), (MAX_EVENTS, at(500)));
+    }
+
+    #[test]
+    fn names_from_the_api_cannot_control_the_terminal() {
+        let event = EventKind::DropletsAdded { droplets: vec![DropletId(1)], names: "a\u{1b}[2J\nb".to_owned() };
+        assert_eq!(event.text(), "a[2J b joined the cluster");
+    }
+}

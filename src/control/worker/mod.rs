@@ -1,0 +1,45 @@
+//! Watches the configured clusters and scales them. Commands come in through a channel, and the latest [`AppState`] goes
+//! out through another. Nothing here knows how it is displayed.
+//!
+//! [`start`] runs one `cluster_task` per cluster. `controller` reads a cluster and decides, and `operation` runs operations. `driver` is
+//! the loop of the commands, and `release` uses it for a whole release. `changes` finds what is worth an [`Event`], `detail` fetches more about the droplet that is shown, and
+//! `upgrade` adopts clones of version `2f7c62e`.
+
+mod account;
+mod changes;
+mod cluster_task;
+mod command;
+mod controller;
+mod detail;
+mod detail_schedule;
+mod drains;
+mod driver;
+mod event;
+mod operation;
+mod outage;
+mod presence;
+mod release;
+mod start;
+mod state;
+mod upgrade;
+
+#[doc(hidden)]
+pub use account::{AccountSetup, AccountState};
+pub use command::{Command, DemoCommand};
+pub(crate) use controller::ClusterController;
+pub use controller::Evaluation;
+pub(crate) use driver::{Driver, Halt, cancelled_by};
+pub use event::{Event, EventKind};
+pub use outage::{Outage, Retry};
+pub use release::{ReleaseEnd, ReleaseError};
+pub use start::{ClusterSetup, Handle, Setup, start};
+#[doc(hidden)]
+pub use state::PastMetrics as History;
+pub use state::{
+    AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, PastMetrics, Quantity,
+    cluster_flag,
+};
+
+pub use crate::compat::Controller;
+#[doc(hidden)]
+pub use crate::control::next::allows_next;

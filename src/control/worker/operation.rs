@@ -1,0 +1,54 @@
+//! Runs operations, for the commands as well as for the terminal interface.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use tokio_util::sync::CancellationToken;
+
+use crate::control::journal::Journal;
+use crate::control::observe::ClusterObserver;
+use crate::control::scaling::{ClusterScaler, Nonces, OperationState, Order, Reporter};
+use crate::io::cloud::{DynCloud, RecentRequests};
+use crate::model::cluster::ClusterSpec;
+use crate::model::policy::Policy;
+
+/// Runs the operations of one cluster, and records them in the journal.
+pub struct OperationRunner {
+    pub(super) cloud: Arc<dyn DynCloud>,
+    pub(super) spec: Arc<ClusterSpec>,
+    /// The configured policy.
+    pub(super) policy: Arc<Policy>,
+    pub(super) nonces: Nonces,
+    pub(super) observer: ClusterObserver,
+    pub(super) journal: Journal,
+}
+
+impl OperationRunner {
+    /// Another runner for the same cluster.
+    pub fn fork(&self) -> Self {
+        let (cloud, spec, policy) = (Arc::clone(&self.cloud), Arc::clone(&self.spec), Arc::clone(&self.policy));
+        let (nonces, observer, journal) = (Arc::clone(&self.nonces), self.observer.fork(), self.journal.clone());
+        Self { cloud, spec, policy, nonces, observer, journal }
+    }
+
+    /// Runs an operation until it ends. When `stop` is cancelled, it releases its lock and ends, and any controller can finish it.
+    pub fn run(self, order: Order, report: Reporter, stop: CancellationToken) -> BoxFuture<'static, OperationState> {
+        Box::pin(async move {
+            let recent = RecentRequests::default();
+            let cloud = self.cloud.with_log(&recent);
+            let observer = self.observer.with_cloud(Arc::clone(&cloud));
+            let scaler = ClusterScaler::new(cloud, self.spec, self.policy, self.nonces)
+                .recording_output(self.journal.output_recorder());
+            let report = self.journal.record_order(&order, recent, report);
+            let mut running = scaler.run(observer, order, report);
+            tokio::select! {
+                biased;
+                state = &mut running => state,
+                () = stop.cancelled() => {
+                    scaler.stop();
+                    running.await
+                }
+            }
+        })
+    }
+}

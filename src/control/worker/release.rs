@@ -1,0 +1,110 @@
+//! A release from its start to its end, for a caller that waits for it. The service makes the same steps between scaling.
+
+use std::sync::Arc;
+
+use tokio_util::sync::CancellationToken;
+
+use super::ClusterController;
+use super::driver::{Driver, Halt};
+use crate::control::next::{Goal, Obstacle};
+use crate::control::scaling::{Outcome, Reporter};
+use crate::io::cloud::CloudError;
+use crate::model::cluster::{Metric, Observation};
+use crate::model::policy::Refusal;
+use crate::model::release::{Deployment, ReleaseStart, differences};
+
+/// With how many old droplets the load of a new one is compared.
+const COMPARED_DROPLETS: usize = 4;
+
+/// Why a caller did not get the version that it asked for.
+#[derive(Debug, Clone, PartialEq)]
+pub enum ReleaseError {
+    /// The release was not started.
+    Refused(Refusal),
+    /// It has ended with another version, or another release has replaced it.
+    NotInUse,
+    /// It could not go on for this reason.
+    Blocked(String),
+    /// The token is not accepted.
+    Unauthorized(CloudError),
+    Stopped,
+}
+
+impl From<Halt> for ReleaseError {
+    fn from(halt: Halt) -> Self {
+        match halt {
+            Halt::Blocked(obstacle) => match *obstacle {
+                Obstacle::Refused(_, refusal) => Self::Refused(refusal),
+                other => Self::Blocked(other.to_string()),
+            },
+            Halt::GaveUp(why) => Self::Blocked(why),
+            Halt::Unauthorized(error) => Self::Unauthorized(error),
+            Halt::Stopped | Halt::Interrupted | Halt::Abandoned => Self::Stopped,
+        }
+    }
+}
+
+/// The end of a release for its caller.
+#[derive(Debug)]
+pub struct ReleaseEnd {
+    /// Whether users get the version that was asked for.
+    pub result: Result<(), ReleaseError>,
+    /// The cluster as it was last known.
+    pub observation: Option<Observation>,
+}
+
+impl ClusterController {
+    /// Starts a release, or continues it, and makes its steps until it has ended or `stop` is cancelled. `say` gets what happens.
+    pub async fn release(
+        &mut self,
+        deployment: &Deployment,
+        say: &(dyn Fn(&str) + Sync),
+        report: Reporter,
+        stop: CancellationToken,
+    ) -> ReleaseEnd {
+        let mut driver = Driver::new(self, say, report, stop);
+        let result = driver.release(deployment).await;
+        ReleaseEnd { result, observation: driver.observation.map(Arc::unwrap_or_clone) }
+    }
+}
+
+impl Driver<'_> {
+    async fn release(&mut self, deployment: &Deployment) -> Result<(), ReleaseError> {
+        let (end, mut starts) = self.pursue(&Goal::Deploy(deployment.clone())).await;
+        let outcome = starts.pop().and_then(|start| start.outcome);
+        if matches!(end, Err(Halt::Interrupted | Halt::Abandoned)) || outcome.as_ref().is_some_and(Outcome::is_done) {
+            self.assume_started(deployment);
+        }
+        end?;
+        if let Some(Outcome::Failed(text)) = outcome {
+            self.glance().await?;
+            return Err(ReleaseError::Blocked(text));
+        }
+        self.pursue(&Goal::Release(Some(deployment.clone()))).await.0?;
+        let is_in_use = |seen: &Arc<Observation>| deployment.is_fulfilled(seen, &self.controller.spec);
+        self.observation.as_ref().is_some_and(is_in_use).then_some(()).ok_or(ReleaseError::NotInUse)
+    }
+
+    /// Replaces what is known by the cluster right after the start. Even an interrupted start may have taken effect.
+    fn assume_started(&mut self, deployment: &Deployment) {
+        let ClusterController { spec, policy, .. } = &*self.controller;
+        if let Some(seen) = &self.observation
+            && let Ok(ReleaseStart::Write(after)) = deployment.check(seen, spec, &policy.in_force(seen))
+        {
+            self.observation = Some(after.into());
+        }
+    }
+
+    /// Says in what the new droplet is clearly worse than the others.
+    pub(super) async fn compare_versions(&mut self, observation: &Observation) {
+        let old = observation.serving().filter(|member| member.replaces.is_none()).take(COMPARED_DROPLETS);
+        let few =
+            Observation { members: old.chain(observation.replacements()).cloned().collect(), ..observation.clone() };
+        let measured = self.controller.observer.measure_once(few, vec![Metric::Cpu, Metric::Load, Metric::Memory]);
+        match Box::pin(measured).await.map(|observation| differences(&observation)) {
+            Ok(found) if found.is_empty() => {}
+            Ok(found) => (self.say)(&format!("The new version differs: {}", found.join(", "))),
+            Err(error) => (self.say)(&format!("Cannot compare the load of both versions: {error}")),
+        }
+    }
+}

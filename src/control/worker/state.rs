@@ -1,0 +1,325 @@
+//! The state that the worker publishes: everything that a screen shows. Large parts are shared, so that publishing does
+//! not copy them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::{SignedDuration, Timestamp};
+
+use super::{AccountState, Event, Retry};
+use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
+use crate::control::observe::Samples;
+use crate::control::scaling::{Change, Deployment, Intent, Operation, OperationState, Plan, PlanOptions};
+use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
+use crate::model::cluster::{
+    Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, ScalingRecord, Series, Unit,
+};
+use crate::model::findings::Finding;
+use crate::model::policy::{Decision, Policy, Refusal};
+use crate::util::text::clean;
+
+/// Everything that a screen shows.
+#[derive(Debug, Clone)]
+pub struct AppState {
+    /// The configured clusters, in the order of the configuration. Only empty if there is an account.
+    pub clusters: Vec<ClusterState>,
+    /// The whole account, if it can be watched.
+    pub account: Option<Arc<AccountState>>,
+    /// The API requests of this process.
+    pub usage: Usage,
+    /// How far the server's clock is ahead of the local one, once that is known.
+    pub clock_offset: Option<SignedDuration>,
+    /// Whether the program was started with `--read-only`.
+    pub read_only: bool,
+    /// Whether the program was started with `--dry-run`.
+    pub dry_run: bool,
+    pub demo: bool,
+    /// Rises with each change.
+    pub generation: u64,
+}
+
+impl AppState {
+    /// Returns a cluster by its index. The account and its groups follow the configured ones.
+    pub(crate) fn cluster(&self, index: usize) -> &ClusterState {
+        let watched =
+            self.account.as_ref().and_then(|account| account.watched.get(index.checked_sub(self.clusters.len())?));
+        watched.unwrap_or_else(|| &self.clusters[index])
+    }
+
+    /// Returns the index of the whole account.
+    pub(crate) fn account_index(&self) -> Option<usize> {
+        self.account.as_ref().map(|_| self.clusters.len())
+    }
+
+    /// Returns the reason why nothing may be changed, if there is one.
+    pub fn refusal(&self) -> Option<Refusal> {
+        Refusal::from_flags(self.read_only, self.dry_run)
+    }
+
+    /// Returns the reason why plans are not shown, if there is one. A dry run shows them.
+    pub fn plan_refusal(&self) -> Option<Refusal> {
+        self.refusal().filter(|refusal| *refusal != Refusal::DryRun)
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct ClusterState {
+    pub spec: Arc<ClusterSpec>,
+    /// Its group if it is only watched. Then its configuration has only a name, and nothing can be planned or run.
+    pub group: Option<Arc<Group>>,
+    /// The scaling policy with the limits that apply now.
+    pub policy: Arc<Policy>,
+    /// Whether autoscaling is on.
+    pub auto: bool,
+    /// The result of the last refresh.
+    pub connection: ConnectionState,
+    /// The last successful refresh.
+    pub observation: Option<Arc<Observation>>,
+    pub history: Arc<PastMetrics>,
+    /// The decision of autoscaling, even if it is off.
+    pub decision: Option<Arc<Decision>>,
+    /// The running operation, or the last one.
+    pub operation: Option<Arc<OperationState>>,
+    /// A confirmed operation that waits until an unfinished one is completed.
+    pub queued: Option<Operation>,
+    /// How many operations have succeeded (true) or failed (false), by the key of their kind.
+    pub operation_counts: BTreeMap<(&'static str, bool), u64>,
+    /// The events, oldest first.
+    pub events: Arc<Vec<Event>>,
+    /// The scaling records of all machines, the newest last.
+    pub log: Arc<Vec<ScalingRecord>>,
+    /// What the cluster costs this month. Only known for a cluster that someone looks at.
+    pub bill: Option<Bill>,
+    /// The current problems.
+    pub findings: Arc<Vec<Finding>>,
+    /// Details of the droplet that was inspected last.
+    pub detail: Option<Arc<DropletDetail>>,
+    /// The time of the next refresh, by the server's clock.
+    pub next_refresh: Option<Timestamp>,
+}
+
+impl ClusterState {
+    /// A cluster that has not been read yet.
+    pub(super) fn new(spec: Arc<ClusterSpec>, policy: Arc<Policy>, range: Duration) -> Self {
+        Self {
+            spec,
+            group: None,
+            policy,
+            auto: false,
+            connection: ConnectionState::Starting,
+            observation: None,
+            history: Arc::new(PastMetrics { range, ..PastMetrics::default() }),
+            decision: None,
+            operation: None,
+            queued: None,
+            operation_counts: BTreeMap::new(),
+            events: Arc::default(),
+            log: Arc::default(),
+            bill: None,
+            findings: Arc::default(),
+            detail: None,
+            next_refresh: None,
+        }
+    }
+
+    /// Returns the operation of this process that is running.
+    pub fn running(&self) -> Option<&OperationState> {
+        self.operation.as_deref().filter(|operation| operation.outcome.is_none())
+    }
+
+    /// Returns the confirmed release whose snapshot is being taken.
+    pub(crate) fn release_after_snapshot(&self) -> Option<&Deployment> {
+        match &self.queued.as_ref()?.change {
+            Change::Deploy(deployment) if deployment.lacks_snapshot() => Some(deployment),
+            _ => None,
+        }
+    }
+
+    /// Returns the name of that snapshot.
+    pub(crate) fn awaited_snapshot(&self) -> Option<&str> {
+        Some(&self.release_after_snapshot()?.snapshot)
+    }
+
+    /// Plans a change that a person may request now. Data from before the end of our last operation may still show its lock.
+    pub fn plan(&self, change: &Change) -> Option<Result<Plan, Refusal>> {
+        self.plan_intent(&change.clone().into())
+    }
+
+    pub(crate) fn plan_intent(&self, intent: &Intent) -> Option<Result<Plan, Refusal>> {
+        let own = self.operation.as_ref().map(|operation| &operation.nonce);
+        let options = PlanOptions { own, force: true };
+        Some(intent.plan(
+            self.observation.as_ref().filter(|_| self.group.is_none())?,
+            &self.spec,
+            &self.policy,
+            options,
+        ))
+    }
+
+    /// Returns what comes next for a goal, once the cluster has been read.
+    pub(crate) fn next(&self, goal: &Goal) -> Option<Next> {
+        Some(next(goal, self.situation()?, &Attempts::WHILE_DRAINING))
+    }
+
+    /// Returns what autoscaling does next, or would if it were on.
+    pub(crate) fn outlook(&self) -> Option<Next> {
+        Some(outlook(self.decision.as_ref()?, self.situation()?))
+    }
+
+    /// Returns what [`Self::outlook`] adds to the decision.
+    pub(crate) fn remark(&self) -> Option<String> {
+        self.outlook()?.remark(self.situation()?)
+    }
+
+    fn situation(&self) -> Option<Situation<'_>> {
+        let observation = self.observation.as_ref().filter(|_| self.group.is_none())?;
+        Some(Situation { observation, spec: &self.spec, policy: &self.policy })
+    }
+
+    /// Returns the reason of a decision, with the droplets that are its cause.
+    pub(crate) fn why(&self, decision: &Decision) -> String {
+        self.observation.as_ref().map_or_else(|| decision.why(), |observation| decision.why_in(observation))
+    }
+
+    /// Describes a refusal, with the droplets that are its cause.
+    pub(crate) fn explain(&self, refusal: &Refusal) -> String {
+        self.observation.as_ref().map_or_else(|| refusal.to_string(), |observation| refusal.explain(observation))
+    }
+
+    /// Returns true while an operation of this process is running.
+    pub fn is_operating(&self) -> bool {
+        self.running().is_some()
+    }
+}
+
+/// The result of the last refresh.
+#[derive(Debug, Clone, PartialEq)]
+pub enum ConnectionState {
+    /// The first refresh is still running.
+    Starting,
+    Live,
+    /// It failed, so that older data is shown.
+    Failing {
+        /// The time of the first failed refresh in a row.
+        since: Timestamp,
+        /// The cause and what to do.
+        error: String,
+        kind: CloudErrorKind,
+        /// The time of the next refresh.
+        retry_at: Timestamp,
+    },
+}
+
+impl ConnectionState {
+    pub(super) fn failing(error: &CloudError, retry: &Retry, now: Timestamp) -> Self {
+        let retry_at = now.checked_add(retry.delay).unwrap_or(now);
+        Self::Failing {
+            since: retry.since,
+            error: clean(&error.explain()).into_owned(),
+            kind: error.kind.clone(),
+            retry_at,
+        }
+    }
+}
+
+/// Returns the flag that a suggested command needs to select this cluster, after a space.
+pub fn cluster_flag(state: &AppState, cluster: &ClusterState) -> String {
+    let is_needed = if cluster.group.is_some() { state.clusters.is_empty() } else { state.clusters.len() > 1 };
+    if is_needed { format!(" --cluster {}", shell_words::quote(&cluster.spec.name)) } else { String::new() }
+}
+
+/// The past values of a cluster's metrics, for charts.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct PastMetrics {
+    /// Each metric of the load balancer, and the means over all droplets.
+    pub cluster: BTreeMap<Metric, Series>,
+    /// Each metric of each droplet.
+    pub droplets: BTreeMap<DropletId, BTreeMap<Metric, Series>>,
+    /// The number of serving droplets.
+    pub serving: Series,
+    /// The period that it covers.
+    pub range: Duration,
+}
+
+impl PastMetrics {
+    pub(super) fn new(samples: &Samples, range: Duration) -> Self {
+        Self {
+            cluster: samples.cluster_series(),
+            droplets: samples.droplets().clone(),
+            serving: samples.serving_counts().clone(),
+            range,
+        }
+    }
+}
+
+/// More about one droplet.
+#[derive(Debug, Clone, PartialEq)]
+pub struct DropletDetail {
+    pub droplet: DropletId,
+    /// Its last actions, newest first.
+    pub actions: Vec<DropletAction>,
+    /// The time at which the actions were fetched, if they ever were.
+    pub actions_at: Option<Timestamp>,
+    /// Series that are not among the metrics of the cluster.
+    pub series: Vec<DetailSeries>,
+    /// Errors of the last fetch. Older data is kept.
+    pub problems: Vec<String>,
+}
+
+impl DropletDetail {
+    /// Details that were not fetched yet.
+    pub fn empty(droplet: DropletId) -> Self {
+        Self { droplet, actions: Vec::new(), actions_at: None, series: Vec::new(), problems: Vec::new() }
+    }
+
+    pub fn series_of(&self, quantity: Quantity) -> impl Iterator<Item = &LabelledSeries> {
+        self.series.iter().filter(move |group| group.quantity == quantity).flat_map(|group| &group.all)
+    }
+
+    /// Returns the file systems whose size and free space are known.
+    pub fn file_systems(&self) -> Vec<FileSystem> {
+        let file_system = |size: &LabelledSeries| {
+            let free =
+                self.series_of(Quantity::FreeDisk).find(|free| free.labels == size.labels)?.samples.last()?.value;
+            let size_in_gb = size.samples.last()?.value;
+            let path = size.labels.get("mountpoint").cloned().unwrap_or_default();
+            Some(FileSystem { path, used: size_in_gb - free, size: size_in_gb })
+        };
+        self.series_of(Quantity::DiskSize).filter_map(file_system).collect()
+    }
+}
+
+/// A quantity that is only fetched with the details of a droplet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Quantity {
+    /// The free space of each file system.
+    FreeDisk,
+    /// The size of each file system.
+    DiskSize,
+    /// Kinds of memory.
+    Memory,
+    /// Inbound traffic, public and private.
+    Inbound,
+}
+
+/// A file system and its last known values, in GB.
+#[derive(Debug, Clone, PartialEq)]
+pub struct FileSystem {
+    /// The directory where it is mounted.
+    pub path: String,
+    pub used: f64,
+    /// The total space.
+    pub size: f64,
+}
+
+/// Series of the same quantity.
+#[derive(Debug, Clone, PartialEq)]
+pub struct DetailSeries {
+    pub quantity: Quantity,
+    pub unit: Unit,
+    /// The period that they cover.
+    pub range: Duration,
+    /// The series, with labels that distinguish them.
+    pub all: Vec<LabelledSeries>,
+}

@@ -1,0 +1,73 @@
+//! Adopts the clones that version `2f7c62e` created. They have no ownership tag, but its journal names them.
+
+use crate::control::journal::Journal;
+use crate::control::scaling::{AdoptError, Nonces, adopt, check_adoptable};
+use crate::io::cloud::{ConsistentCloud, DynCloud};
+use crate::model::cluster::{ClusterSpec, Droplet, Observation, Role, clone_number, short_list};
+
+/// What became of the clones of version `2f7c62e`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Upgrade {
+    /// There are none left to adopt.
+    Complete {
+        /// Whether the cluster has changed.
+        has_adopted: bool,
+    },
+    /// Something prevented it for now.
+    Delayed,
+}
+
+/// Adopts them. Each is adopted only once: a person may disown it later.
+pub(super) async fn adopt_former_clones(
+    cloud: &ConsistentCloud,
+    spec: &ClusterSpec,
+    observation: &Observation,
+    journal: &Journal,
+    nonces: &Nonces,
+) -> Upgrade {
+    let is_candidate = |droplet: &&Droplet| {
+        clone_number(&spec.clone_prefix, &droplet.name).is_some()
+            && check_adoptable(droplet, observation.base, spec).is_ok()
+    };
+    let guests = observation.members.iter().filter(|member| member.role == Role::Guest).map(|member| &member.droplet);
+    let guests: Vec<&Droplet> = guests.filter(is_candidate).collect();
+    if guests.is_empty() {
+        return Upgrade::Complete { has_adopted: false };
+    }
+    let Ok(ours) = journal.try_clones_of_first_release().await else { return Upgrade::Delayed };
+    let clones: Vec<&Droplet> = guests.into_iter().filter(|droplet| ours.contains(&droplet.id)).collect();
+    if clones.is_empty() {
+        return Upgrade::Complete { has_adopted: false };
+    }
+    let is_ready =
+        observation.base.is_some() && observation.require_known_tags().is_ok() && observation.lock().is_none();
+    if !is_ready {
+        return Upgrade::Delayed;
+    }
+    let names = short_list(&clones, |clone| clone.name.clone());
+    match adopt_all(cloud, spec, observation, &clones, |clone| journal.adopted(clone, &nonces())).await {
+        Ok(()) => {
+            tracing::info!(cluster = spec.name, "Adopted clones that an earlier version created: {names}");
+            Upgrade::Complete { has_adopted: true }
+        }
+        Err(error) => {
+            tracing::warn!(cluster = spec.name, "Cannot adopt {names}, created by an earlier version: {error}");
+            Upgrade::Delayed
+        }
+    }
+}
+
+async fn adopt_all(
+    cloud: &ConsistentCloud,
+    spec: &ClusterSpec,
+    observation: &Observation,
+    clones: &[&Droplet],
+    record: impl Fn(&Droplet),
+) -> Result<(), AdoptError> {
+    cloud.create_tag(&spec.ownership_tag()).await?;
+    for clone in clones {
+        adopt(cloud, spec, observation, clone.id).await?;
+        record(clone);
+    }
+    Ok(())
+}

@@ -1,0 +1,240 @@
+//! The calls of [`Cloud`]: what each write makes true, and which reads have to show it.
+
+use std::slice::from_ref;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+
+use super::ConsistentCloud;
+use super::fact::{Content, Fact, Query};
+use crate::io::cloud::{
+    Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer, RebootMethod, RecentRequests,
+    Result, ServerClock, TagSummary, Usage, Window,
+};
+use crate::io::hook::Hooks;
+use crate::model::cluster::{
+    Droplet, DropletId, DropletSeries, DropletStatus, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
+    LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
+};
+
+fn one<T>(response: Option<&T>) -> &[T] {
+    response.map(from_ref).unwrap_or_default()
+}
+
+fn all<T>(response: Option<&Vec<T>>) -> &[T] {
+    response.map(Vec::as_slice).unwrap_or_default()
+}
+
+fn members(balancer: &LoadBalancerId, droplets: &[DropletId], is_listed: bool) -> Vec<Fact> {
+    droplets.iter().map(|id| Fact::Member { balancer: balancer.clone(), id: *id, is_listed }).collect()
+}
+
+impl ConsistentCloud {
+    async fn change_power(
+        &self,
+        id: DropletId,
+        status: DropletStatus,
+        request: impl Future<Output = Result<Option<ActionId>>>,
+    ) -> Result<Option<ActionId>> {
+        let action = self.write(vec![Fact::Status(id, status)], request).await?;
+        self.record(action.map(|action| Fact::Action(id, action)));
+        Ok(action)
+    }
+}
+
+impl Cloud for ConsistentCloud {
+    fn with_log(&self, recent: &RecentRequests) -> Self {
+        self.with_client(self.cloud.with_log(recent))
+    }
+
+    async fn droplets(&self, tag: &str) -> Result<Vec<Droplet>> {
+        let query = Query::Droplets(Some(tag.to_owned()));
+        self.read(query, || self.cloud.droplets(tag), |it| Content::Droplets(all(it))).await
+    }
+
+    async fn all_droplets(&self) -> Result<Vec<Droplet>> {
+        self.read(Query::Droplets(None), || self.cloud.all_droplets(), |it| Content::Droplets(all(it))).await
+    }
+
+    async fn droplet(&self, id: DropletId) -> Result<Droplet> {
+        self.read(Query::Droplet(id), || self.cloud.droplet(id), |it| Content::Droplets(one(it))).await
+    }
+
+    async fn action(&self, id: DropletId, action: ActionId) -> Result<DropletAction> {
+        let query = Query::Actions(id, Some(action));
+        self.read(query, || self.cloud.action(id, action), |it| Content::Actions(one(it))).await
+    }
+
+    async fn actions(&self, id: DropletId) -> Result<Vec<DropletAction>> {
+        self.read(Query::Actions(id, None), || self.cloud.actions(id), |it| Content::Actions(all(it))).await
+    }
+
+    async fn snapshots(&self) -> Result<Vec<Image>> {
+        self.read(Query::Images, || self.cloud.snapshots(), |it| Content::Images(all(it))).await
+    }
+
+    async fn load_balancers(&self) -> Result<Vec<LoadBalancer>> {
+        self.read(Query::Balancers(None), || self.cloud.load_balancers(), |it| Content::Balancers(all(it))).await
+    }
+
+    async fn load_balancer(&self, id: &LoadBalancerId) -> Result<LoadBalancer> {
+        let query = Query::Balancers(Some(id.clone()));
+        self.read(query, || self.cloud.load_balancer(id), |it| Content::Balancers(one(it))).await
+    }
+
+    async fn tags(&self) -> Result<Vec<TagSummary>> {
+        self.read(Query::Tags, || self.cloud.tags(), |it| Content::Tags(all(it))).await
+    }
+
+    async fn create_droplet(&self, new: &NewDroplet) -> Result<Droplet> {
+        let droplet = self.cloud.create_droplet(new).await?;
+        let id = droplet.id;
+        self.record([Fact::Droplet { id, exists: true }, Fact::Booted(id)]);
+        self.record(new.tags.iter().map(|tag| Fact::Tagged { id, tag: tag.clone(), is_set: true }));
+        Ok(droplet)
+    }
+
+    async fn delete_droplet(&self, id: DropletId) -> Result<()> {
+        // A droplet can refuse its deletion for minutes, and what is known about it must last until the next attempt.
+        self.cloud.delete_droplet(id).await.inspect(|()| self.record([Fact::Droplet { id, exists: false }]))
+    }
+
+    async fn shut_down(&self, id: DropletId) -> Result<Option<ActionId>> {
+        self.change_power(id, DropletStatus::Off, self.cloud.shut_down(id)).await
+    }
+
+    async fn power_off(&self, id: DropletId) -> Result<Option<ActionId>> {
+        self.change_power(id, DropletStatus::Off, self.cloud.power_off(id)).await
+    }
+
+    async fn power_on(&self, id: DropletId) -> Result<Option<ActionId>> {
+        self.change_power(id, DropletStatus::Active, self.cloud.power_on(id)).await
+    }
+
+    async fn reboot(&self, id: DropletId, method: RebootMethod) -> Result<ActionId> {
+        self.cloud.reboot(id, method).await.inspect(|action| self.record([Fact::Action(id, *action)]))
+    }
+
+    async fn take_snapshot(&self, id: DropletId, name: &str) -> Result<ActionId> {
+        let action = self.write(vec![Fact::Snapshot(name.to_owned())], self.cloud.take_snapshot(id, name)).await?;
+        self.record([Fact::Action(id, action)]);
+        Ok(action)
+    }
+
+    async fn create_load_balancer(&self, new: &NewLoadBalancer) -> Result<LoadBalancer> {
+        let balancer = self.cloud.create_load_balancer(new).await?;
+        self.record([Fact::Balancer(balancer.id.clone())]);
+        Ok(balancer)
+    }
+
+    async fn attach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()> {
+        self.write(members(id, droplets, true), self.cloud.attach(id, droplets)).await
+    }
+
+    async fn detach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()> {
+        self.write(members(id, droplets, false), self.cloud.detach(id, droplets)).await
+    }
+
+    async fn create_tag(&self, tag: &str) -> Result<()> {
+        self.write(vec![Fact::Tag { name: tag.to_owned(), exists: true }], self.cloud.create_tag(tag)).await
+    }
+
+    async fn delete_tag(&self, tag: &str) -> Result<()> {
+        self.write(vec![Fact::Tag { name: tag.to_owned(), exists: false }], self.cloud.delete_tag(tag)).await
+    }
+
+    async fn tag_droplet(&self, tag: &str, id: DropletId) -> Result<()> {
+        self.write(vec![Fact::Tagged { id, tag: tag.to_owned(), is_set: true }], self.cloud.tag_droplet(tag, id)).await
+    }
+
+    async fn untag_droplet(&self, tag: &str, id: DropletId) -> Result<()> {
+        let fact = Fact::Tagged { id, tag: tag.to_owned(), is_set: false };
+        self.write(vec![fact], self.cloud.untag_droplet(tag, id)).await
+    }
+
+    async fn droplet_documents(&self, tag: &str) -> Result<Vec<serde_json::Value>> {
+        self.cloud.droplet_documents(tag).await
+    }
+
+    async fn readable_droplets(&self) -> Result<DropletListing> {
+        self.cloud.readable_droplets().await
+    }
+
+    async fn team_name(&self) -> Result<Option<String>> {
+        self.cloud.team_name().await
+    }
+
+    fn load_balancer_created_at(&self, id: &LoadBalancerId) -> Option<Timestamp> {
+        self.cloud.load_balancer_created_at(id)
+    }
+
+    async fn private_images(&self) -> Result<Vec<Image>> {
+        self.cloud.private_images().await
+    }
+
+    async fn sizes(&self) -> Result<Vec<Size>> {
+        self.cloud.sizes().await
+    }
+
+    async fn pool_members(&self) -> Result<Vec<DropletId>> {
+        self.cloud.pool_members().await
+    }
+
+    async fn pools(&self) -> Result<Vec<Pool>> {
+        self.cloud.pools().await
+    }
+
+    async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {
+        self.cloud.pool_history(pool).await
+    }
+
+    async fn firewalls(&self) -> Result<Vec<Firewall>> {
+        self.cloud.firewalls().await
+    }
+
+    async fn assign_to_project(&self, project: &str, id: DropletId) -> Result<()> {
+        self.cloud.assign_to_project(project, id).await
+    }
+
+    async fn count_tagged(&self, tag: &str) -> Result<u64> {
+        self.cloud.count_tagged(tag).await
+    }
+
+    async fn invoice(&self) -> Result<Vec<InvoiceItem>> {
+        self.cloud.invoice().await
+    }
+
+    async fn account(&self) -> Result<Account> {
+        self.cloud.account().await
+    }
+
+    async fn droplet_series(
+        &self,
+        id: DropletId,
+        series: DropletSeries,
+        window: Window,
+    ) -> Result<Vec<LabelledSeries>> {
+        self.cloud.droplet_series(id, series, window).await
+    }
+
+    async fn load_balancer_series(
+        &self,
+        id: &LoadBalancerId,
+        series: LoadBalancerSeries,
+        window: Window,
+    ) -> Result<Vec<LabelledSeries>> {
+        self.cloud.load_balancer_series(id, series, window).await
+    }
+
+    fn hooks(&self) -> Arc<dyn Hooks> {
+        self.cloud.hooks()
+    }
+
+    fn clock(&self) -> &ServerClock {
+        self.cloud.clock()
+    }
+
+    fn usage(&self) -> Usage {
+        self.cloud.usage()
+    }
+}

@@ -1,0 +1,164 @@
+//! What a write has made true, and whether a response shows it.
+
+use std::fmt;
+
+use crate::io::cloud::{ActionId, DropletAction, TagSummary};
+use crate::model::cluster::{Droplet, DropletId, DropletStatus, Image, LoadBalancer, LoadBalancerId};
+
+/// Something that current responses show.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Fact {
+    Droplet { id: DropletId, exists: bool },
+    Booted(DropletId),
+    Status(DropletId, DropletStatus),
+    Tag { name: String, exists: bool },
+    Tagged { id: DropletId, tag: String, is_set: bool },
+    Balancer(LoadBalancerId),
+    Member { balancer: LoadBalancerId, id: DropletId, is_listed: bool },
+    Action(DropletId, ActionId),
+    Snapshot(String),
+}
+
+/// A kind of request. One can be late while the others are on time.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Query {
+    Droplet(DropletId),
+    /// The droplets with a tag, or all.
+    Droplets(Option<String>),
+    Tags,
+    Balancers(Option<LoadBalancerId>),
+    Actions(DropletId, Option<ActionId>),
+    Images,
+}
+
+impl Query {
+    /// Returns true if status 404 is an answer, and not a fault of the API.
+    pub fn can_be_missing(&self) -> bool {
+        matches!(self, Self::Droplet(_) | Self::Balancers(Some(_)) | Self::Actions(..))
+    }
+}
+
+/// The resources in a response. One with status 404 has none.
+#[derive(Debug, Clone, Copy)]
+pub enum Content<'a> {
+    Droplets(&'a [Droplet]),
+    Tags(&'a [TagSummary]),
+    Balancers(&'a [LoadBalancer]),
+    Actions(&'a [DropletAction]),
+    Images(&'a [Image]),
+}
+
+impl Fact {
+    pub fn droplet(&self) -> Option<DropletId> {
+        match self {
+            Self::Droplet { id, .. }
+            | Self::Tagged { id, .. }
+            | Self::Member { id, .. }
+            | Self::Booted(id)
+            | Self::Status(id, _)
+            | Self::Action(id, _) => Some(*id),
+            Self::Tag { .. } | Self::Balancer(_) | Self::Snapshot(_) => None,
+        }
+    }
+
+    /// Returns true if DigitalOcean needs time for it after the request.
+    pub fn takes_time(&self) -> bool {
+        matches!(self, Self::Booted(_) | Self::Status(..) | Self::Snapshot(_))
+    }
+
+    /// Returns true if no person or other machine undoes it.
+    pub fn is_final(&self) -> bool {
+        matches!(self, Self::Droplet { exists: false, .. } | Self::Tag { exists: false, .. } | Self::Booted(_))
+    }
+
+    /// Returns true if an earlier fact may be false once this one is true.
+    pub fn replaces(&self, earlier: &Self) -> bool {
+        match (self, earlier) {
+            (Self::Droplet { id, exists: false }, _) => earlier.droplet() == Some(*id),
+            (Self::Status(id, _), Self::Status(other, _)) => id == other,
+            (
+                Self::Tag { name, .. } | Self::Tagged { tag: name, is_set: true, .. },
+                Self::Tag { name: other, exists },
+            ) => name.eq_ignore_ascii_case(other) && (!exists || matches!(self, Self::Tag { .. })),
+            (Self::Tag { name, exists: false }, Self::Tagged { tag, .. }) => name.eq_ignore_ascii_case(tag),
+            (Self::Tagged { id, tag, .. }, Self::Tagged { id: other, tag: other_tag, .. }) => {
+                id == other && tag.eq_ignore_ascii_case(other_tag)
+            }
+            (Self::Member { balancer, id, .. }, Self::Member { balancer: other_balancer, id: other, .. }) => {
+                id == other && balancer == other_balancer
+            }
+            _ => self == earlier,
+        }
+    }
+
+    /// Returns whether a response shows it, or `None` if the response says nothing about it.
+    pub fn is_shown(&self, query: &Query, content: Content<'_>) -> Option<bool> {
+        match (self, content) {
+            (_, Content::Droplets(droplets)) => self.is_shown_by_droplets(query, droplets),
+            (_, Content::Balancers(balancers)) => self.is_shown_by_balancers(query, balancers),
+            (Self::Tag { name, exists }, Content::Tags(tags)) => {
+                Some(tags.iter().any(|tag| tag.name.eq_ignore_ascii_case(name)) == *exists)
+            }
+            (Self::Action(id, action), Content::Actions(actions)) => {
+                let is_asked = [None, Some(*action)].into_iter().any(|asked| *query == Query::Actions(*id, asked));
+                is_asked.then(|| actions.iter().any(|other| other.id == *action))
+            }
+            (Self::Snapshot(name), Content::Images(images)) => Some(images.iter().any(|image| image.name == *name)),
+            _ => None,
+        }
+    }
+
+    fn is_shown_by_droplets(&self, query: &Query, droplets: &[Droplet]) -> Option<bool> {
+        if let Self::Tag { name, exists: false } = self {
+            return Some(!droplets.iter().any(|droplet| droplet.has_tag(name)));
+        }
+        let id = self.droplet()?;
+        match (self, droplets.iter().find(|droplet| droplet.id == id), query) {
+            (Self::Droplet { exists, .. }, Some(_), _) => Some(*exists),
+            (Self::Booted(_), Some(droplet), _) => Some(droplet.status != DropletStatus::New),
+            (Self::Status(_, status), Some(droplet), _) => Some(droplet.status == *status),
+            (Self::Tagged { tag, is_set, .. }, Some(droplet), _) => Some(droplet.has_tag(tag) == *is_set),
+            (Self::Droplet { exists, .. }, None, Query::Droplet(asked)) if *asked == id => Some(!exists),
+            (Self::Droplet { exists, .. }, None, Query::Droplets(tag)) if tag.is_none() || !exists => Some(!exists),
+            (Self::Tagged { tag, is_set, .. }, None, Query::Droplets(Some(listed))) => {
+                tag.eq_ignore_ascii_case(listed).then_some(!is_set)
+            }
+            _ => None,
+        }
+    }
+
+    fn is_shown_by_balancers(&self, query: &Query, balancers: &[LoadBalancer]) -> Option<bool> {
+        let find = |id: &LoadBalancerId| balancers.iter().find(|balancer| balancer.id == *id);
+        match (self, query) {
+            (Self::Balancer(id), Query::Balancers(asked)) if asked.as_ref().is_none_or(|asked| asked == id) => {
+                Some(find(id).is_some())
+            }
+            (Self::Member { balancer, id, is_listed }, _) => Some(find(balancer)?.has(*id) == *is_listed),
+            // The opposite says nothing, because a droplet that is off is not listed in spite of its tag.
+            (Self::Tagged { id, tag, is_set: false }, _) => {
+                Some(!balancers.iter().find(|balancer| balancer.selects(tag))?.has(*id))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for Fact {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Droplet { id, exists: true } => write!(f, "droplet {id} was created"),
+            Self::Droplet { id, exists: false } => write!(f, "droplet {id} was deleted"),
+            Self::Booted(id) => write!(f, "droplet {id} has booted"),
+            Self::Status(id, status) => write!(f, "droplet {id} is {status}"),
+            Self::Tag { name, exists: true } => write!(f, "the tag {name} was created"),
+            Self::Tag { name, exists: false } => write!(f, "the tag {name} was deleted"),
+            Self::Tagged { id, tag, is_set: true } => write!(f, "droplet {id} got the tag {tag}"),
+            Self::Tagged { id, tag, is_set: false } => write!(f, "droplet {id} lost the tag {tag}"),
+            Self::Balancer(id) => write!(f, "load balancer {id} was created"),
+            Self::Member { id, is_listed: true, .. } => write!(f, "droplet {id} joined the load balancer"),
+            Self::Member { id, is_listed: false, .. } => write!(f, "droplet {id} left the load balancer"),
+            Self::Action(id, action) => write!(f, "action {} of droplet {id} was started", action.0),
+            Self::Snapshot(name) => write!(f, "the snapshot {name} was taken"),
+        }
+    }
+}

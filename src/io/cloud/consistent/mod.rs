@@ -1,0 +1,207 @@
+//! A cloud whose reads show its own writes. DigitalOcean can answer from a state that is a minute old, even right after a newer one.
+//!
+//! [`ConsistentCloud`] records what each write has made true (`fact`). It repeats a read while the response contradicts that (`writes`),
+//! until the write is older than [`Timing::longest_lag`]. Then someone has undone it. So a response is at least as new as the last write
+//! that it concerns, and an API that is on time causes no wait. `calls` has the facts of each write.
+
+mod calls;
+mod fact;
+mod writes;
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use fact::{Content, Fact, Query};
+use futures::future;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
+use writes::{Attempt, CONFIRMATIONS, Stamp, Writes};
+
+use super::{CloudError, DynCloud, Result};
+use crate::model::cluster::{ClusterSpec, Droplet, DropletId, DropletStatus, Timing};
+
+/// A shorter wait is not reported.
+const NOTICEABLE: Duration = Duration::from_secs(1);
+
+/// How many responses are compared to find out whether only some are late.
+const SAMPLES: usize = 8;
+
+/// What all handles of one client share.
+#[derive(Debug)]
+struct SharedWrites {
+    writes: Mutex<Writes>,
+    delayed: Notify,
+}
+
+/// Repeats reads until they show the writes that were made before.
+#[derive(Clone)]
+pub(crate) struct ConsistentCloud {
+    cloud: Arc<dyn DynCloud>,
+    shared: Arc<SharedWrites>,
+    strict_since: Option<Stamp>,
+}
+
+impl ConsistentCloud {
+    /// Returns a handle for watching. While the API is on time, it soon believes that another machine has undone a write.
+    pub fn new(cloud: Arc<dyn DynCloud>, timing: &Timing) -> Self {
+        let shared = SharedWrites { writes: Mutex::new(Writes::new(timing)), delayed: Notify::new() };
+        Self { cloud, shared: Arc::new(shared), strict_since: None }
+    }
+
+    /// Returns a handle for making changes. If one of them is missing, it waits for the longest lag before it believes that.
+    pub fn strict(&self) -> Self {
+        Self { strict_since: Some(self.now()), ..self.clone() }
+    }
+
+    /// Returns a handle with the same writes that sends its requests with another client.
+    pub fn with_client(&self, cloud: Arc<dyn DynCloud>) -> Self {
+        Self { cloud, ..self.clone() }
+    }
+
+    /// The client, whose reads never wait.
+    pub fn client(&self) -> &Arc<dyn DynCloud> {
+        &self.cloud
+    }
+
+    /// Treats a droplet from a current response like a write, so that older responses are recognised.
+    pub fn remember(&self, droplet: &Droplet) {
+        let (id, now) = (droplet.id, self.now());
+        let booted = (droplet.status != DropletStatus::New).then_some(Fact::Booted(id));
+        let tags = droplet.tags.iter().map(|tag| Fact::Tagged { id, tag: tag.clone(), is_set: true });
+        for fact in [Fact::Droplet { id, exists: true }].into_iter().chain(booted).chain(tags) {
+            self.writes().add(fact, true, now);
+        }
+    }
+
+    /// Returns the tags that were added to a droplet, and that responses have lacked ever since.
+    pub fn missing_tags(&self, droplet: DropletId) -> Vec<String> {
+        let tag = |fact: &Fact| match fact {
+            Fact::Tagged { id, tag, is_set: true } if *id == droplet => Some(tag.clone()),
+            _ => None,
+        };
+        self.writes().missing().filter_map(tag).collect()
+    }
+
+    /// The longest time for which a read that starts now may wait.
+    pub fn longest_wait(&self) -> Duration {
+        self.time_until_settled(|_| true)
+    }
+
+    /// Resolves when a read has to wait noticeably.
+    pub async fn delayed(&self) {
+        self.shared.delayed.notified().await;
+    }
+
+    /// Waits until no response can list a load balancer's earlier droplets, if some responses are older than others. Unlike for tags,
+    /// the next holder of the lock has no write of its own by which it could tell.
+    pub async fn settle_load_balancer(&self) {
+        self.outwait_old_responses(|fact| matches!(fact, Fact::Member { .. })).await;
+    }
+
+    /// Waits until the next command will see the writes. Returns descriptions of those that are not visible yet.
+    pub async fn settle(&self, spec: &ClusterSpec) -> Result<Vec<String>> {
+        let queries = self.queries_to_settle(spec);
+        future::try_join_all(queries.iter().map(|query| self.sample(query))).await?;
+        let deciding = queries.iter().filter(|query| !matches!(query, Query::Droplets(Some(tag)) if *tag != spec.tag));
+        future::try_join_all(deciding.flat_map(|query| (0..SAMPLES).map(move |_| self.sample(query)))).await?;
+        self.outwait_old_responses(|_| true).await;
+        Ok(self.writes().missing().map(Fact::to_string).collect())
+    }
+
+    /// Returns the lists that show the recent writes.
+    fn queries_to_settle(&self, spec: &ClusterSpec) -> BTreeSet<Query> {
+        let (now, ownership) = (self.now(), spec.ownership_tag());
+        let list = |tag: &str| Query::Droplets(Some(tag.to_owned()));
+        let query = |(fact, _): (&Fact, Duration)| match fact {
+            Fact::Balancer(_) | Fact::Member { .. } => Query::Balancers(None),
+            Fact::Snapshot(_) => Query::Images,
+            Fact::Droplet { exists: false, .. } => list(&ownership),
+            _ => list(&spec.tag),
+        };
+        self.writes().unsettled(now).map(query).collect()
+    }
+
+    async fn sample(&self, query: &Query) -> Result<()> {
+        match query {
+            Query::Droplets(Some(tag)) => self.droplets(tag).await.map(drop),
+            Query::Balancers(_) => self.load_balancers().await.map(drop),
+            Query::Images => self.snapshots().await.map(drop),
+            _ => Ok(()),
+        }
+    }
+
+    async fn outwait_old_responses(&self, is_relevant: impl Fn(&Fact) -> bool) {
+        let wait = self.time_until_settled(is_relevant);
+        if self.writes().is_uneven() && !wait.is_zero() {
+            self.shared.delayed.notify_waiters();
+            sleep(wait).await;
+        }
+    }
+
+    fn time_until_settled(&self, is_relevant: impl Fn(&Fact) -> bool) -> Duration {
+        let now = self.now();
+        self.writes()
+            .unsettled(now)
+            .filter(|(fact, _)| is_relevant(fact))
+            .map(|(_, left)| left)
+            .max()
+            .unwrap_or_default()
+    }
+
+    fn writes(&self) -> MutexGuard<'_, Writes> {
+        self.shared.writes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn now(&self) -> Stamp {
+        self.writes().now(self.cloud.clock().now())
+    }
+
+    fn record(&self, facts: impl IntoIterator<Item = Fact>) {
+        let now = self.now();
+        for fact in facts {
+            self.writes().add(fact, false, now);
+        }
+    }
+
+    /// Sends a write that makes these facts true. After an error, neither they nor their opposites are known.
+    async fn write<T>(&self, facts: Vec<Fact>, request: impl Future<Output = Result<T>>) -> Result<T> {
+        for fact in &facts {
+            self.writes().forget_replaced(fact);
+        }
+        request.await.inspect(|_| self.record(facts))
+    }
+
+    /// Repeats a request until its response is not known to be outdated. `content` gets `None` after a 404.
+    async fn read<T, A: Future<Output = Result<T>>>(
+        &self,
+        query: Query,
+        request: impl Fn() -> A,
+        content: fn(Option<&T>) -> Content<'_>,
+    ) -> Result<T> {
+        let (called_at, started, mut not_found) = (self.now(), Instant::now(), 0);
+        loop {
+            let attempt = Attempt { query: &query, called_at, sent_at: self.now(), strict_since: self.strict_since };
+            let response = request().await;
+            let is_not_found = response.as_ref().is_err_and(CloudError::is_not_found);
+            if response.is_err() && !(is_not_found && query.can_be_missing()) {
+                return response;
+            }
+            not_found += u32::from(is_not_found);
+            let now = self.now();
+            let pause = self.writes().check(&attempt, content(response.as_ref().ok()), now);
+            let is_doubtful = is_not_found && not_found < CONFIRMATIONS && !self.was_deleted(&query);
+            let Some(pause) = pause.or_else(|| is_doubtful.then(|| self.writes().shortest_pause())) else {
+                return response;
+            };
+            if started.elapsed() + pause > NOTICEABLE {
+                self.shared.delayed.notify_waiters();
+            }
+            sleep(pause).await;
+        }
+    }
+
+    fn was_deleted(&self, query: &Query) -> bool {
+        matches!(query, Query::Droplet(id) if self.writes().contains(&Fact::Droplet { id: *id, exists: false }))
+    }
+}

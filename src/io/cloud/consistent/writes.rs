@@ -1,0 +1,254 @@
+//! The recent writes of one client, and what its reads have shown of them. This decides whether a response is outdated.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tokio::time::Instant;
+
+use super::fact::{Content, Fact, Query};
+use crate::model::cluster::{Timing, elapsed};
+
+/// How many responses in a row must agree before something counts as missing.
+pub const CONFIRMATIONS: u32 = 3;
+
+const SHORTEST_PAUSE: Duration = Duration::from_millis(250);
+
+/// This many reads can wait for late responses without slowing each other down.
+const FEW_WAITING_READS: usize = 4;
+
+/// The server's clock is known from headers with whole seconds.
+const CLOCK_ERROR: Duration = Duration::from_secs(2);
+
+/// How long a write is kept that no response has shown. A snapshot can take hours.
+const LONGEST_WAIT: Duration = Duration::from_secs(6 * 3600);
+
+/// A point in time by three clocks.
+#[derive(Debug, Clone, Copy)]
+pub struct Stamp {
+    /// Orders the events of one instant.
+    sequence: u64,
+    instant: Instant,
+    server: Timestamp,
+}
+
+impl Stamp {
+    /// The server's clock also runs while this machine is suspended.
+    fn since(self, earlier: Self) -> Duration {
+        let by_server = elapsed(earlier.server, self.server).saturating_sub(CLOCK_ERROR);
+        self.instant.saturating_duration_since(earlier.instant).max(by_server)
+    }
+}
+
+#[derive(Debug)]
+pub struct Attempt<'a> {
+    pub query: &'a Query,
+    /// The start of the first attempt. Later writes need not be shown.
+    pub called_at: Stamp,
+    pub sent_at: Stamp,
+    /// For writes after this time, it waits even if someone has probably undone them.
+    pub strict_since: Option<Stamp>,
+}
+
+/// What one query has shown of a write.
+#[derive(Debug, Default)]
+struct Visibility {
+    first_shown: Option<Stamp>,
+    /// How many of the last responses lacked it.
+    misses: u32,
+    /// How late the last of them was at least.
+    lag: Duration,
+    /// Whether it was missing again after it had been shown.
+    has_regressed: bool,
+}
+
+#[derive(Debug)]
+struct Write {
+    fact: Fact,
+    /// Since when the fact is true. `None` until one that takes time has been shown.
+    at: Option<Stamp>,
+    requested_at: Stamp,
+    was_shown: bool,
+    queries: BTreeMap<Query, Visibility>,
+}
+
+impl Write {
+    /// Returns true if a response may lack it because a person or another machine has undone it.
+    fn may_be_undone(&self) -> bool {
+        !self.fact.is_final() && self.was_shown
+    }
+
+    fn is_missing(&self) -> bool {
+        !self.may_be_undone() && self.queries.values().any(|it| it.misses > 0)
+    }
+}
+
+/// The writes that responses have to show.
+#[derive(Debug)]
+pub struct Writes {
+    longest_lag: Duration,
+    step_poll: Duration,
+    sequence: u64,
+    recent: Vec<Write>,
+    /// An estimate of how late responses are. `None` while all have been on time.
+    lag: Option<Duration>,
+    /// Whether a response has been older than one before it.
+    is_uneven: bool,
+}
+
+impl Writes {
+    pub fn new(timing: &Timing) -> Self {
+        let (longest_lag, step_poll) = (timing.longest_lag(), timing.step_poll);
+        Self { longest_lag, step_poll, sequence: 0, recent: Vec::new(), lag: None, is_uneven: false }
+    }
+
+    pub fn now(&mut self, server: Timestamp) -> Stamp {
+        self.sequence += 1;
+        Stamp { sequence: self.sequence, instant: Instant::now(), server }
+    }
+
+    pub fn shortest_pause(&self) -> Duration {
+        SHORTEST_PAUSE.min(self.step_poll)
+    }
+
+    /// Forgets what is unknown from the moment at which this write is sent.
+    pub fn forget_replaced(&mut self, fact: &Fact) {
+        self.recent.retain(|write| !fact.replaces(&write.fact));
+    }
+
+    /// Records a write that has succeeded, or something that a response has shown.
+    pub fn add(&mut self, fact: Fact, was_shown: bool, now: Stamp) {
+        let is_needed = |write: &Write| match write.at.filter(|_| !write.is_missing()) {
+            // An attempt that was sent before it expired may still be running.
+            Some(at) => now.since(at) < self.longest_lag * 2,
+            None => now.since(write.requested_at) < LONGEST_WAIT,
+        };
+        self.recent.retain(|write| !fact.replaces(&write.fact) && is_needed(write));
+        let at = (was_shown || !fact.takes_time()).then_some(now);
+        self.recent.push(Write { fact, at, requested_at: now, was_shown, queries: BTreeMap::new() });
+    }
+
+    /// Returns the facts that a response may still lack, each with the time for which that is possible.
+    pub fn unsettled(&self, now: Stamp) -> impl Iterator<Item = (&Fact, Duration)> {
+        let time_left = move |write: &Write| self.longest_lag.checked_sub(now.since(write.at?));
+        self.recent.iter().filter_map(move |write| Some((&write.fact, time_left(write)?)))
+    }
+
+    /// Returns the facts that responses still lack.
+    pub fn missing(&self) -> impl Iterator<Item = &Fact> {
+        self.recent.iter().filter(|write| write.is_missing()).map(|write| &write.fact)
+    }
+
+    pub fn contains(&self, fact: &Fact) -> bool {
+        self.recent.iter().any(|write| write.fact == *fact)
+    }
+
+    pub fn is_uneven(&self) -> bool {
+        self.is_uneven
+    }
+
+    /// Compares a response with the writes. Returns how long to wait before the next attempt if it is outdated.
+    pub fn check(&mut self, attempt: &Attempt<'_>, content: Content<'_>, now: Stamp) -> Option<Duration> {
+        let (mut shown, mut pause, shared_pause) = (Vec::new(), None, self.shared_pause(now));
+        for index in 0..self.recent.len() {
+            let write = &self.recent[index];
+            let is_later = write.at.unwrap_or(write.requested_at).sequence > attempt.called_at.sequence;
+            let is_old = write.at.is_some_and(|at| attempt.sent_at.since(at) >= self.longest_lag);
+            if is_later || (is_old && !write.is_missing()) {
+                continue;
+            }
+            match (write.fact.is_shown(attempt.query, content), write.at) {
+                (Some(true), _) => shown.push(index),
+                (Some(false), Some(at)) if !is_old => {
+                    pause = pause.max(self.record_miss(index, at, attempt, shared_pause));
+                }
+                _ => {}
+            }
+        }
+        // An outdated response can show a deletion only because it is older than the creation, too.
+        for index in shown.into_iter().filter(|_| pause.is_none()) {
+            self.record_shown(index, attempt, now);
+        }
+        pause
+    }
+
+    /// Returns the pause with which all waiting reads together send about two requests a second.
+    fn shared_pause(&self, now: Stamp) -> Duration {
+        let unsettled = self.recent.iter().filter(|write| write.at.is_some_and(|at| now.since(at) < self.longest_lag));
+        let outdated = unsettled.flat_map(|write| &write.queries).filter(|(_, visibility)| visibility.misses > 0);
+        let waiting = outdated.map(|(query, _)| query).collect::<BTreeSet<_>>().len();
+        let crowd = u32::try_from(waiting.saturating_sub(FEW_WAITING_READS)).unwrap_or(u32::MAX);
+        (self.shortest_pause() * 2).saturating_mul(crowd)
+    }
+
+    /// Returns the pause before the next attempt, or `None` if someone has undone the write.
+    fn record_miss(
+        &mut self,
+        index: usize,
+        at: Stamp,
+        attempt: &Attempt<'_>,
+        shared_pause: Duration,
+    ) -> Option<Duration> {
+        let (shortest, age) = (self.shortest_pause(), attempt.sent_at.instant.saturating_duration_since(at.instant));
+        let write = &mut self.recent[index];
+        let is_strict = attempt.strict_since.is_some_and(|since| since.sequence < write.requested_at.sequence);
+        let is_probably_undone = write.may_be_undone() && !is_strict && self.lag.is_none();
+        let visibility = write.queries.entry(attempt.query.clone()).or_default();
+        visibility.has_regressed |=
+            visibility.first_shown.is_some_and(|shown| shown.sequence < attempt.sent_at.sequence);
+        (visibility.misses, visibility.lag) = (visibility.misses + 1, age);
+        if is_probably_undone {
+            return (visibility.misses < CONFIRMATIONS).then_some(shortest);
+        }
+        let growing = shortest.saturating_mul(2_u32.saturating_pow(visibility.misses - 1)).max(age / 8);
+        // Asking again before the usual lag has passed would only use up requests.
+        let usual = self.lag.filter(|_| !self.is_uneven).unwrap_or_default().saturating_sub(age);
+        let left = self.longest_lag.saturating_sub(attempt.sent_at.since(at));
+        Some(growing.min(self.step_poll * 2).max(usual).max(shared_pause).min(left))
+    }
+
+    fn record_shown(&mut self, index: usize, attempt: &Attempt<'_>, now: Stamp) {
+        let write = &mut self.recent[index];
+        let age = attempt.sent_at.instant.saturating_duration_since(write.at.get_or_insert(now).instant);
+        // A new droplet can take minutes to appear, and late responses lack it from then on.
+        if matches!(write.fact, Fact::Droplet { exists: true, .. }) && write.is_missing() {
+            write.at = Some(now);
+        }
+        let visibility = write.queries.entry(attempt.query.clone()).or_default();
+        if std::mem::take(&mut visibility.misses) > 0 {
+            self.lag = Some(visibility.lag.max(age / 2));
+            self.is_uneven |= visibility.has_regressed;
+        }
+        visibility.first_shown.get_or_insert(now);
+        write.was_shown = true;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::cluster::{Droplet, DropletId};
+
+    /// Returns true if a response with these droplets counts as outdated.
+    fn is_outdated(writes: &mut Writes, query: &Query, droplets: &[Droplet], strict_since: Stamp) -> bool {
+        let now = writes.now(Timestamp::UNIX_EPOCH);
+        let attempt = Attempt { query, called_at: now, sent_at: now, strict_since: Some(strict_since) };
+        writes.check(&attempt, Content::Droplets(droplets), now).is_some()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_late_droplet_is_not_gone_right_after_any_query_has_shown_it() {
+        let (timing, id) = (Timing::default(), DropletId(1));
+        let by_id = Query::Droplet(id);
+        for first in [&by_id, &Query::Droplets(None)] {
+            let mut writes = Writes::new(&timing);
+            let start = writes.now(Timestamp::UNIX_EPOCH);
+            let created = writes.now(Timestamp::UNIX_EPOCH);
+            writes.add(Fact::Droplet { id, exists: true }, false, created);
+            assert!(is_outdated(&mut writes, &by_id, &[], start));
+            tokio::time::advance(timing.longest_lag() * 2).await;
+            assert!(!is_outdated(&mut writes, first, &[Droplet::example(1, "web001")], start));
+            assert!(is_outdated(&mut writes, &by_id, &[], start), "{first:?}");
+        }
+    }
+}

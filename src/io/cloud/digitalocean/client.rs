@@ -1,0 +1,448 @@
+//! The calls of [`Cloud`] as requests to the API.
+
+use std::collections::{BTreeMap, HashSet};
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use futures::future;
+use jiff::Timestamp;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::sync::broadcast;
+
+use super::connection::Connection;
+use super::droplets::droplets_request;
+use super::options::ClientOptions;
+use super::{AcceptedWrite, ApiUrl, Headers, pages, wire};
+use crate::io::cloud::{
+    Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, DropletListing, NewDroplet, NewLoadBalancer,
+    RebootMethod, RecentRequests, Result, ServerClock, SshKey, TagSummary, Usage, Window,
+};
+use crate::io::hook::{Hooks, Processes};
+use crate::model::cluster::{
+    Droplet, DropletId, DropletSeries, Firewall, Health, Image, InvoiceItem, LabelledSeries, LoadBalancer,
+    LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
+};
+use crate::util::sort::Sort;
+
+/// The API's maximum.
+pub(super) const PER_PAGE: u32 = 200;
+/// Larger pages of load balancers are known to time out.
+const BALANCERS_PER_PAGE: u32 = 50;
+
+/// A client of the API. Clones share connections, rate limits and clock.
+#[derive(Clone)]
+pub struct Client {
+    pub(super) connection: Connection,
+    /// The creation times of the load balancers that were read.
+    balancer_times: Arc<Mutex<BTreeMap<LoadBalancerId, Timestamp>>>,
+    hooks: Arc<dyn Hooks>,
+}
+
+impl Client {
+    /// Creates a client without sending a request. Fails if the token has invalid characters.
+    pub fn new(options: ClientOptions) -> Result<Self> {
+        Ok(Self { connection: Connection::new(options)?, balancer_times: Arc::default(), hooks: Arc::new(Processes) })
+    }
+
+    /// Returns a client for the same account, for whose droplets these programs run.
+    pub(crate) fn with_hooks(&self, hooks: Arc<dyn Hooks>) -> Self {
+        Self { hooks, ..self.clone() }
+    }
+
+    /// Returns the droplet actions among the account's last 200 actions. Deleted droplets are included. Needs the scope
+    /// `actions:read`, which nothing else needs.
+    pub async fn recent_actions(&self) -> Result<Vec<DropletAction>> {
+        let request = ApiRequest::get(&["actions"], "actions:read").with("per_page", PER_PAGE);
+        let (status, mut response) = self.connection.json(&request).await?;
+        let Some(mut actions) = pages::take_items(&mut response, "actions", 0) else {
+            return Err(self.connection.invalid_response(&request, status, "it has no list of actions"));
+        };
+        actions.retain(|action| action["resource_type"] == "droplet");
+        self.parse_all::<wire::Action, _>(&request, actions)
+    }
+
+    pub async fn ssh_keys(&self) -> Result<Vec<SshKey>> {
+        let request = ApiRequest::get(&["account", "keys"], "ssh_key:read");
+        let keys = self.documents(&request, "ssh_keys", PER_PAGE).await?;
+        let keys = serde_json::from_value(keys.into());
+        keys.map_err(|error| self.connection.invalid_response(&request, 200, &error.to_string()))
+    }
+
+    /// Returns the JSON and the headers of a read. Whatever the request says, its method is GET.
+    pub(crate) async fn get_with_headers(&self, request: ApiRequest) -> Result<(Value, Headers)> {
+        let request = ApiRequest { method: reqwest::Method::GET, ..request };
+        self.connection.json_with_headers(&request).await.map(|(_, value, headers)| (value, headers))
+    }
+
+    /// Returns the writes from now on, each at the moment when the API accepts it.
+    pub(crate) fn subscribe_to_writes(&self) -> broadcast::Receiver<AcceptedWrite> {
+        self.connection.writes.subscribe()
+    }
+
+    pub(crate) fn is_real_api(&self) -> bool {
+        *self.connection.api_url() == ApiUrl::default()
+    }
+
+    async fn list<W, T>(&self, request: ApiRequest, key: &str, per_page: u32) -> Result<Vec<T>>
+    where
+        W: DeserializeOwned,
+        T: TryFrom<W, Error = String>,
+    {
+        let items = self.documents(&request, key, per_page).await?;
+        self.parse_all::<W, T>(&request, items)
+    }
+
+    /// Returns the items of a list as JSON. An item that moves to the next page between two requests is returned once.
+    pub(super) async fn documents(&self, request: &ApiRequest, key: &str, per_page: u32) -> Result<Vec<Value>> {
+        let mut items = pages::fetch_all(&self.connection, request, key, per_page).await?;
+        let mut ids = HashSet::new();
+        items.retain(|item| item.get("id").is_none_or(|id| ids.insert(id.to_string())));
+        Ok(items)
+    }
+
+    pub(super) fn parse_all<W, T>(&self, request: &ApiRequest, items: Vec<Value>) -> Result<Vec<T>>
+    where
+        W: DeserializeOwned,
+        T: TryFrom<W, Error = String>,
+    {
+        let items: std::result::Result<_, _> = items.into_iter().map(wire::parse::<W, T>).collect();
+        items.map_err(|message| self.connection.invalid_response(request, 200, &message))
+    }
+
+    async fn one<W, T>(&self, request: ApiRequest, key: &str) -> Result<T>
+    where
+        W: DeserializeOwned,
+        T: TryFrom<W, Error = String>,
+    {
+        let (status, mut response) = self.connection.json(&request).await?;
+        let item = match response.get_mut(key) {
+            Some(item @ Value::Object(_)) => wire::parse::<W, T>(item.take()),
+            _ => Err(format!("it has no {key}")),
+        };
+        item.map_err(|message| self.connection.invalid_response(&request, status, &message))
+    }
+
+    fn remember_time(&self, wire::DatedBalancer { balancer, created_at }: wire::DatedBalancer) -> LoadBalancer {
+        let mut times = self.balancer_times.lock().unwrap_or_else(PoisonError::into_inner);
+        times.extend(created_at.map(|at| (balancer.id.clone(), at)));
+        balancer
+    }
+
+    async fn series(&self, request: ApiRequest, window: Window) -> Result<Vec<LabelledSeries>> {
+        let request = request.with("start", window.start.as_second()).with("end", window.end.as_second());
+        let (status, response) = self.connection.json(&request).await?;
+        wire::parse_series(&response).map_err(|message| self.connection.invalid_response(&request, status, &message))
+    }
+
+    async fn start_action(&self, request: ApiRequest) -> Result<ActionId> {
+        self.one::<wire::Action, DropletAction>(request, "action").await.map(|action| action.id)
+    }
+
+    /// Starts an action that ends in this state: `on` or `off`. Returns `None` if the droplet is already in it.
+    async fn change_power(&self, request: ApiRequest, state: &str) -> Result<Option<ActionId>> {
+        match self.start_action(request).await {
+            Err(error) if says_already(&error, state) => Ok(None),
+            started => started.map(Some),
+        }
+    }
+
+    /// Adds or removes droplets. An error counts as success if the load balancer is as requested afterwards.
+    async fn change_members(
+        &self,
+        request: ApiRequest,
+        id: &LoadBalancerId,
+        droplets: &[DropletId],
+        is_member: bool,
+    ) -> Result<()> {
+        if droplets.is_empty() {
+            return Ok(());
+        }
+        let Err(error) = self.connection.execute(&request).await else { return Ok(()) };
+        if !matches!(error.status, Some(404 | 409 | 422)) || error.is_transient() {
+            return Err(error);
+        }
+        match self.load_balancer(id).await {
+            Ok(balancer) if droplets.iter().all(|droplet| balancer.has(*droplet) == is_member) => Ok(()),
+            _ => Err(error),
+        }
+    }
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client").field("api_url", self.connection.api_url()).finish_non_exhaustive()
+    }
+}
+
+impl Cloud for Client {
+    fn hooks(&self) -> Arc<dyn Hooks> {
+        Arc::clone(&self.hooks)
+    }
+
+    fn with_log(&self, recent: &RecentRequests) -> Self {
+        Self { connection: self.connection.clone().recording_to(recent), ..self.clone() }
+    }
+
+    async fn droplets(&self, tag: &str) -> Result<Vec<Droplet>> {
+        self.parse_droplets(self.droplet_documents(tag).await?)
+    }
+
+    async fn all_droplets(&self) -> Result<Vec<Droplet>> {
+        match self.account_documents().await? {
+            (_, Some(error)) if error.is_transient() => Err(error),
+            // An API that refuses to list GPU droplets must not stop work on the others.
+            (items, _) => self.parse_droplets(items),
+        }
+    }
+
+    async fn readable_droplets(&self) -> Result<DropletListing> {
+        self.list_readable_droplets().await
+    }
+
+    async fn droplet_documents(&self, tag: &str) -> Result<Vec<Value>> {
+        self.documents(&droplets_request().with("tag_name", tag), "droplets", PER_PAGE).await
+    }
+
+    async fn droplet(&self, id: DropletId) -> Result<Droplet> {
+        let request = ApiRequest::get(&["droplets", &id.to_string()], "droplet:read");
+        self.one::<wire::Droplet, _>(request, "droplet").await
+    }
+
+    async fn create_droplet(&self, new: &NewDroplet) -> Result<Droplet> {
+        self.one::<wire::Droplet, _>(ApiRequest::create_droplet(new), "droplet").await
+    }
+
+    async fn delete_droplet(&self, id: DropletId) -> Result<()> {
+        ignore_not_found(self.connection.execute(&ApiRequest::delete_droplet(id)).await)
+    }
+
+    async fn shut_down(&self, id: DropletId) -> Result<Option<ActionId>> {
+        self.change_power(ApiRequest::shut_down(id), "off").await
+    }
+
+    async fn power_off(&self, id: DropletId) -> Result<Option<ActionId>> {
+        self.change_power(ApiRequest::power_off(id), "off").await
+    }
+
+    async fn power_on(&self, id: DropletId) -> Result<Option<ActionId>> {
+        self.change_power(ApiRequest::power_on(id), "on").await
+    }
+
+    async fn reboot(&self, id: DropletId, method: RebootMethod) -> Result<ActionId> {
+        self.start_action(ApiRequest::reboot(id, method)).await
+    }
+
+    async fn take_snapshot(&self, id: DropletId, name: &str) -> Result<ActionId> {
+        self.start_action(ApiRequest::take_snapshot(id, name)).await
+    }
+
+    async fn action(&self, droplet: DropletId, action: ActionId) -> Result<DropletAction> {
+        let segments = ["droplets", &droplet.to_string(), "actions", &action.0.to_string()];
+        self.one::<wire::Action, _>(ApiRequest::get(&segments, "droplet:read"), "action").await
+    }
+
+    async fn actions(&self, droplet: DropletId) -> Result<Vec<DropletAction>> {
+        let request = ApiRequest::get(&["droplets", &droplet.to_string(), "actions"], "droplet:read");
+        let mut actions: Vec<DropletAction> = self.list::<wire::Action, _>(request, "actions", PER_PAGE).await?;
+        actions.stable_sort_by_key(|action| std::cmp::Reverse(action.started_at));
+        Ok(actions)
+    }
+
+    async fn snapshots(&self) -> Result<Vec<Image>> {
+        let request = ApiRequest::get(&["snapshots"], "snapshot:read").with("resource_type", "droplet");
+        let mut items = self.documents(&request, "snapshots", PER_PAGE).await?;
+        // Volume snapshots have other ids, and no droplet can be created from them.
+        items.retain(|item| item.get("resource_type").is_none_or(|kind| kind == "droplet"));
+        self.parse_all::<wire::Image, _>(&request, items)
+    }
+
+    async fn private_images(&self) -> Result<Vec<Image>> {
+        let request = ApiRequest::get(&["images"], "image:read").with("private", "true");
+        self.list::<wire::Image, _>(request, "images", PER_PAGE).await
+    }
+
+    async fn sizes(&self) -> Result<Vec<Size>> {
+        let request = ApiRequest::get(&["sizes"], "sizes:read");
+        let mut sizes = self.documents(&request, "sizes", PER_PAGE).await?;
+        // The API also lists sizes that are no longer sold.
+        sizes.retain(|size| size["available"] != false);
+        self.parse_all::<wire::Size, _>(&request, sizes)
+    }
+
+    async fn load_balancers(&self) -> Result<Vec<LoadBalancer>> {
+        let request = ApiRequest::get(&["load_balancers"], "load_balancer:read");
+        let all = self.list::<wire::LoadBalancer, _>(request, "load_balancers", BALANCERS_PER_PAGE).await?;
+        Ok(all.into_iter().map(|balancer| self.remember_time(balancer)).collect())
+    }
+
+    async fn load_balancer(&self, id: &LoadBalancerId) -> Result<LoadBalancer> {
+        let request = ApiRequest::get(&["load_balancers", &id.0], "load_balancer:read");
+        Ok(self.remember_time(self.one::<wire::LoadBalancer, _>(request, "load_balancer").await?))
+    }
+
+    fn load_balancer_created_at(&self, id: &LoadBalancerId) -> Option<Timestamp> {
+        self.balancer_times.lock().unwrap_or_else(PoisonError::into_inner).get(id).copied()
+    }
+
+    async fn create_load_balancer(&self, new: &NewLoadBalancer) -> Result<LoadBalancer> {
+        let request = ApiRequest::create_load_balancer(new);
+        Ok(self.remember_time(self.one::<wire::LoadBalancer, _>(request, "load_balancer").await?))
+    }
+
+    async fn attach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()> {
+        self.change_members(ApiRequest::attach(id, droplets), id, droplets, true).await
+    }
+
+    async fn detach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()> {
+        self.change_members(ApiRequest::detach(id, droplets), id, droplets, false).await
+    }
+
+    async fn tags(&self) -> Result<Vec<TagSummary>> {
+        self.list::<wire::Tag, _>(ApiRequest::get(&["tags"], "tag:read"), "tags", PER_PAGE).await
+    }
+
+    async fn count_tagged(&self, tag: &str) -> Result<u64> {
+        match self.one::<wire::Tag, TagSummary>(ApiRequest::get(&["tags", tag], "tag:read"), "tag").await {
+            Err(error) if error.is_not_found() => Ok(0),
+            tag => tag.map(|tag| tag.droplets),
+        }
+    }
+
+    async fn create_tag(&self, tag: &str) -> Result<()> {
+        match self.connection.execute(&ApiRequest::create_tag(tag)).await {
+            Err(error) if says_already(&error, "exist") => Ok(()),
+            other => other,
+        }
+    }
+
+    async fn delete_tag(&self, tag: &str) -> Result<()> {
+        ignore_not_found(self.connection.execute(&ApiRequest::delete_tag(tag)).await)
+    }
+
+    async fn tag_droplet(&self, tag: &str, id: DropletId) -> Result<()> {
+        self.connection.execute(&ApiRequest::tag_droplet(tag, id)).await
+    }
+
+    async fn untag_droplet(&self, tag: &str, id: DropletId) -> Result<()> {
+        ignore_not_found(self.connection.execute(&ApiRequest::untag_droplet(tag, id)).await)
+    }
+
+    async fn invoice(&self) -> Result<Vec<InvoiceItem>> {
+        let request = ApiRequest::get(&["customers", "my", "invoices", "preview"], "billing:read");
+        self.list::<wire::InvoiceItem, _>(request, "invoice_items", PER_PAGE).await
+    }
+
+    async fn pool_members(&self) -> Result<Vec<DropletId>> {
+        Ok(self.pools().await?.into_iter().flat_map(|pool| pool.members.into_keys()).collect())
+    }
+
+    async fn pools(&self) -> Result<Vec<Pool>> {
+        let request = ApiRequest::get(&["droplets", "autoscale"], "droplet:read");
+        let pools: Vec<Pool> = self.list::<wire::Pool, _>(request, "autoscale_pools", PER_PAGE).await?;
+        let with_members = pools.into_iter().map(|pool| async move {
+            let request = ApiRequest::get(&["droplets", "autoscale", &pool.id, "members"], "droplet:read");
+            let mut members = match self.documents(&request, "droplets", PER_PAGE).await {
+                // It was deleted a moment ago.
+                Err(error) if error.is_not_found() => Vec::new(),
+                members => members?,
+            };
+            members.retain(|member| member["status"] != "provisioning" || !member["droplet_id"].is_null());
+            let members = self.parse_all::<wire::PoolMember, (DropletId, Health)>(&request, members)?;
+            Ok(Pool { members: members.into_iter().collect(), ..pool })
+        });
+        future::try_join_all(with_members).await
+    }
+
+    async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {
+        let request = ApiRequest::get(&["droplets", "autoscale", pool, "history"], "droplet:read");
+        self.list::<wire::PoolEvent, _>(request, "history", PER_PAGE).await
+    }
+
+    async fn firewalls(&self) -> Result<Vec<Firewall>> {
+        self.list::<wire::Firewall, _>(ApiRequest::get(&["firewalls"], "firewall:read"), "firewalls", PER_PAGE).await
+    }
+
+    async fn assign_to_project(&self, project: &str, id: DropletId) -> Result<()> {
+        self.connection.execute(&ApiRequest::assign_to_project(project, id)).await
+    }
+
+    async fn account(&self) -> Result<Account> {
+        self.one::<wire::Account, _>(ApiRequest::get(&["account"], "account:read"), "account").await
+    }
+
+    async fn team_name(&self) -> Result<Option<String>> {
+        let (_, response) = self.connection.json(&ApiRequest::get(&["account"], "account:read")).await?;
+        Ok(response["account"]["team"]["name"].as_str().filter(|name| !name.is_empty()).map(str::to_owned))
+    }
+
+    async fn droplet_series(
+        &self,
+        id: DropletId,
+        series: DropletSeries,
+        window: Window,
+    ) -> Result<Vec<LabelledSeries>> {
+        let (name, traffic) = droplet_series_name(series);
+        let mut request =
+            ApiRequest::get(&["monitoring", "metrics", "droplet", name], "monitoring:read").with("host_id", id);
+        if let Some((interface, direction)) = traffic {
+            request = request.with("interface", interface).with("direction", direction);
+        }
+        self.series(request, window).await
+    }
+
+    async fn load_balancer_series(
+        &self,
+        id: &LoadBalancerId,
+        series: LoadBalancerSeries,
+        window: Window,
+    ) -> Result<Vec<LabelledSeries>> {
+        let name = match series {
+            LoadBalancerSeries::HealthChecks => "droplets_health_checks",
+            LoadBalancerSeries::RequestsPerSecond => "frontend_http_requests_per_second",
+            LoadBalancerSeries::ResponseTimeP95 => "droplets_http_response_time_95p",
+            LoadBalancerSeries::Responses => "frontend_http_responses",
+        };
+        let request = ApiRequest::get(&["monitoring", "metrics", "load_balancer", name], "monitoring:read");
+        self.series(request.with("lb_id", id), window).await
+    }
+
+    fn clock(&self) -> &ServerClock {
+        self.connection.clock()
+    }
+
+    fn usage(&self) -> Usage {
+        self.connection.usage()
+    }
+}
+
+/// Returns the API's name of a series, and for bandwidth the interface and the direction.
+fn droplet_series_name(series: DropletSeries) -> (&'static str, Option<(&'static str, &'static str)>) {
+    match series {
+        DropletSeries::Load1 => ("load_1", None),
+        DropletSeries::Cpu => ("cpu", None),
+        DropletSeries::MemoryFree => ("memory_free", None),
+        DropletSeries::MemoryAvailable => ("memory_available", None),
+        DropletSeries::MemoryCached => ("memory_cached", None),
+        DropletSeries::MemoryTotal => ("memory_total", None),
+        DropletSeries::FilesystemFree => ("filesystem_free", None),
+        DropletSeries::FilesystemSize => ("filesystem_size", None),
+        DropletSeries::PublicOutbound => ("bandwidth", Some(("public", "outbound"))),
+        DropletSeries::PublicInbound => ("bandwidth", Some(("public", "inbound"))),
+        DropletSeries::PrivateOutbound => ("bandwidth", Some(("private", "outbound"))),
+        DropletSeries::PrivateInbound => ("bandwidth", Some(("private", "inbound"))),
+    }
+}
+
+fn ignore_not_found(result: Result<()>) -> Result<()> {
+    match result {
+        Err(error) if error.is_not_found() => Ok(()),
+        other => other,
+    }
+}
+
+/// Returns true if the API rejected a request because nothing would change.
+fn says_already(error: &CloudError, state: &str) -> bool {
+    let message = error.message.to_lowercase();
+    matches!(error.status, Some(409 | 422)) && message.contains("already") && message.contains(state)
+}

@@ -1,0 +1,71 @@
+//! Finds out which scopes the token lacks. The API does not list them, but it checks them before anything else. So each scope is
+//! tried with a request that cannot have an effect, because it refers to a resource that does not exist.
+
+use futures::future;
+use serde_json::json;
+
+use super::client::Client;
+use crate::io::cloud::{ApiRequest, CloudErrorKind};
+use crate::model::cluster::LoadBalancerId;
+
+/// No droplet has this id. It is the largest integer that every JSON parser reads exactly.
+const NO_DROPLET: u64 = 9_007_199_254_740_991;
+const NO_LOAD_BALANCER: &str = "00000000-0000-4000-8000-000000000000";
+const NO_TAG: &str = "dropscale:scope-check";
+
+impl Client {
+    /// Returns the scopes for reading that the token lacks.
+    pub async fn missing_read_scopes(&self) -> Vec<&'static str> {
+        let lists = [
+            ("account", "account:read"),
+            ("droplets", "droplet:read"),
+            ("tags", "tag:read"),
+            ("load_balancers", "load_balancer:read"),
+            ("snapshots", "snapshot:read"),
+        ];
+        let load = ApiRequest::get(&["monitoring", "metrics", "droplet", "load_1"], "monitoring:read");
+        let load = load.with("host_id", NO_DROPLET).with("start", 0).with("end", 0);
+        let requests = lists.map(|(list, scope)| ApiRequest::get(&[list], scope));
+        self.refused_scopes(requests.into_iter().chain([load])).await
+    }
+
+    /// Returns the scopes for scaling and for `init` that the token lacks.
+    pub async fn missing_write_scopes(&self) -> Vec<&'static str> {
+        let new_droplet = json!({"name": "scope-check", "region": "nyc3", "size": "none", "image": 1});
+        let no_balancer = LoadBalancerId(NO_LOAD_BALANCER.to_owned());
+        // The API also rejects it for lack of forwarding rules.
+        let new_balancer = json!({"name": "scope-check", "region": "none"});
+        let requests = [
+            ApiRequest::get(&["images"], "image:read").with("private", "true").with("per_page", 1),
+            ApiRequest::get(&["vpcs"], "vpc:read").with("per_page", 1),
+            ApiRequest::shut_down(NO_DROPLET),
+            ApiRequest::delete_droplet(NO_DROPLET),
+            ApiRequest::post(&["droplets"], "droplet:create", new_droplet),
+            ApiRequest::tag_droplet(NO_TAG, NO_DROPLET),
+            ApiRequest::delete_tag(NO_TAG),
+            ApiRequest::attach(&no_balancer, &[NO_DROPLET]),
+            // It also needs `droplet:update`. Without that, `init` needs a new token anyway, which must have both.
+            ApiRequest::take_snapshot(NO_DROPLET, "scope-check"),
+            ApiRequest::post(&["load_balancers"], "load_balancer:create", new_balancer),
+        ];
+        let mut missing = self.refused_scopes(requests).await;
+        // Two of the requests also need another scope. If that is missing, nothing is known about theirs.
+        for (scope, other) in [("droplet:create", "image:read"), ("tag:create", "droplet:update")] {
+            if missing.contains(&other) {
+                missing.retain(|found| *found != scope);
+            }
+        }
+        missing
+    }
+
+    /// Sends requests and returns the scopes of those that are refused for lack of it. All other errors are expected.
+    async fn refused_scopes(&self, requests: impl IntoIterator<Item = ApiRequest>) -> Vec<&'static str> {
+        let requests: Vec<ApiRequest> = requests.into_iter().collect();
+        let results = future::join_all(requests.iter().map(|request| self.connection.execute(request))).await;
+        let missing = results.into_iter().filter_map(|result| match result.err()?.kind {
+            CloudErrorKind::MissingScope { scope } => Some(scope),
+            _ => None,
+        });
+        missing.collect()
+    }
+}

@@ -1,0 +1,331 @@
+//! Load balancers, images, actions, tags and the account.
+
+use jiff::Timestamp;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::lenient::{integer, integers, optional, optional_integer, price, to_integer, to_number};
+use crate::io::cloud::{self, ActionId, ActionStatus, TagSummary};
+use crate::model::cluster::{self, DropletId, LoadBalancerId, Membership, Price};
+
+#[derive(Deserialize)]
+pub struct LoadBalancer {
+    id: String,
+    name: String,
+    status: String,
+    #[serde(default, deserialize_with = "optional")]
+    created_at: Option<Timestamp>,
+    #[serde(default, deserialize_with = "optional")]
+    ip: Option<String>,
+    // A global load balancer has none.
+    #[serde(default, deserialize_with = "optional")]
+    region: Value,
+    #[serde(default, deserialize_with = "optional")]
+    vpc_uuid: Option<String>,
+    #[serde(default, deserialize_with = "optional")]
+    project_id: Option<String>,
+    // Not lenient: without its tag, a load balancer would seem to select droplets by id.
+    #[serde(default)]
+    tag: Option<String>,
+    #[serde(default, deserialize_with = "integers")]
+    droplet_ids: Vec<u64>,
+    #[serde(default, deserialize_with = "optional")]
+    health_check: Option<HealthCheck>,
+    #[serde(rename = "type", default, deserialize_with = "optional")]
+    kind: String,
+    #[serde(default, deserialize_with = "optional")]
+    forwarding_rules: Vec<ForwardingRule>,
+    #[serde(default, deserialize_with = "optional")]
+    http_idle_timeout_seconds: Option<u64>,
+    #[serde(default, deserialize_with = "optional")]
+    size_unit: Option<u32>,
+    /// Older load balancers have this instead.
+    #[serde(default, deserialize_with = "optional")]
+    size: String,
+}
+
+#[derive(Deserialize)]
+struct ForwardingRule {
+    entry_protocol: String,
+    #[serde(default, deserialize_with = "optional")]
+    tls_passthrough: bool,
+}
+
+impl LoadBalancer {
+    fn forwards_http(&self) -> bool {
+        let is_http = |rule: &ForwardingRule| rule.entry_protocol.starts_with("http") && !rule.tls_passthrough;
+        self.kind != "REGIONAL_NETWORK"
+            && (self.forwarding_rules.is_empty() || self.forwarding_rules.iter().any(is_http))
+    }
+}
+
+#[derive(Deserialize)]
+struct HealthCheck {
+    protocol: String,
+    port: u16,
+    #[serde(default, deserialize_with = "optional")]
+    path: String,
+}
+
+impl TryFrom<LoadBalancer> for cluster::LoadBalancer {
+    type Error = String;
+
+    fn try_from(wire: LoadBalancer) -> Result<Self, String> {
+        if wire.id.is_empty() {
+            return Err("the id is empty".to_owned());
+        }
+        let region = wire.region["slug"].as_str().filter(|_| wire.kind != "GLOBAL");
+        Ok(Self {
+            forwards_http: wire.forwards_http(),
+            request_timeout: wire
+                .http_idle_timeout_seconds
+                .filter(|seconds| (1..=3600).contains(seconds))
+                .map(std::time::Duration::from_secs),
+            nodes: wire.size_unit.filter(|nodes| *nodes > 0).unwrap_or(match wire.size.as_str() {
+                "lb-large" => 6,
+                "lb-medium" => 3,
+                _ => 1,
+            }),
+            id: LoadBalancerId(wire.id),
+            name: wire.name,
+            status: wire.status,
+            ip: wire.ip.filter(|ip| !ip.is_empty()),
+            region: region.unwrap_or_default().to_owned(),
+            vpc: wire.vpc_uuid.filter(|vpc| !vpc.is_empty()),
+            project: wire.project_id.filter(|project| !project.is_empty()),
+            membership: wire.tag.filter(|tag| !tag.is_empty()).map_or(Membership::ById, Membership::ByTag),
+            members: wire.droplet_ids.into_iter().map(DropletId).collect(),
+            health_check: wire.health_check.map(|check| {
+                let HealthCheck { protocol, port, path } = check;
+                Box::new(cluster::HealthCheck { protocol, port, path })
+            }),
+        })
+    }
+}
+
+/// A load balancer with the time of its creation.
+pub struct DatedBalancer {
+    pub balancer: cluster::LoadBalancer,
+    pub created_at: Option<Timestamp>,
+}
+
+impl TryFrom<LoadBalancer> for DatedBalancer {
+    type Error = String;
+
+    fn try_from(wire: LoadBalancer) -> Result<Self, String> {
+        Ok(Self { created_at: wire.created_at, balancer: wire.try_into()? })
+    }
+}
+
+#[derive(Deserialize)]
+pub struct Firewall {
+    id: String,
+    #[serde(default, deserialize_with = "optional")]
+    name: String,
+    #[serde(default, deserialize_with = "integers")]
+    droplet_ids: Vec<u64>,
+    #[serde(default, deserialize_with = "optional")]
+    tags: Vec<String>,
+    #[serde(default, deserialize_with = "optional")]
+    inbound_rules: Vec<Value>,
+    #[serde(default, deserialize_with = "optional")]
+    outbound_rules: Vec<Value>,
+}
+
+impl TryFrom<Firewall> for cluster::Firewall {
+    type Error = String;
+
+    fn try_from(wire: Firewall) -> Result<Self, String> {
+        let droplets = wire.droplet_ids.into_iter().map(DropletId).collect();
+        let sources = wire.inbound_rules.iter().map(|rule| &rule["sources"]["tags"]);
+        let lists = sources.chain(wire.outbound_rules.iter().map(|rule| &rule["destinations"]["tags"]));
+        let rule_tags =
+            lists.filter_map(Value::as_array).flatten().filter_map(Value::as_str).map(str::to_owned).collect();
+        Ok(Self { id: wire.id, name: wire.name, droplets, tags: wire.tags, rule_tags })
+    }
+}
+
+/// A size that droplets can have.
+#[derive(Deserialize)]
+pub struct Size {
+    slug: String,
+    vcpus: u32,
+    memory: u64,
+    disk: u64,
+    #[serde(default, deserialize_with = "price")]
+    price_hourly: Option<f64>,
+    #[serde(default, deserialize_with = "price")]
+    price_monthly: Option<f64>,
+}
+
+impl TryFrom<Size> for cluster::Size {
+    type Error = String;
+
+    fn try_from(wire: Size) -> Result<Self, String> {
+        let price = wire.price_hourly.zip(wire.price_monthly).map(|(hourly, monthly)| Price { hourly, monthly });
+        Ok(Self { slug: wire.slug, vcpus: wire.vcpus, memory_mib: wire.memory, disk_gib: wire.disk, price })
+    }
+}
+
+/// An image or a snapshot, which has its id in a string.
+#[derive(Deserialize)]
+pub struct Image {
+    #[serde(deserialize_with = "integer")]
+    id: u64,
+    #[serde(default)]
+    name: Option<String>,
+    #[serde(default, deserialize_with = "optional")]
+    distribution: Option<String>,
+    #[serde(default, deserialize_with = "optional")]
+    created_at: Option<Timestamp>,
+    #[serde(default, deserialize_with = "optional")]
+    regions: Vec<String>,
+    #[serde(default, deserialize_with = "optional_integer")]
+    min_disk_size: Option<u64>,
+    /// Only snapshots have it.
+    #[serde(default, deserialize_with = "optional")]
+    resource_id: Value,
+}
+
+impl TryFrom<Image> for cluster::Image {
+    type Error = String;
+
+    fn try_from(wire: Image) -> Result<Self, String> {
+        Ok(Self {
+            id: wire.id,
+            name: wire.name.unwrap_or_default(),
+            distribution: wire.distribution,
+            created_at: wire.created_at,
+            regions: wire.regions,
+            min_disk_gib: wire.min_disk_size.unwrap_or(0),
+            droplet: to_integer(&wire.resource_id).map(DropletId),
+        })
+    }
+}
+
+#[derive(Deserialize)]
+pub struct Action {
+    #[serde(deserialize_with = "integer")]
+    id: u64,
+    status: String,
+    #[serde(rename = "type")]
+    kind: String,
+    started_at: Timestamp,
+    #[serde(default, deserialize_with = "optional")]
+    completed_at: Option<Timestamp>,
+    #[serde(default, deserialize_with = "optional_integer")]
+    resource_id: Option<u64>,
+}
+
+impl TryFrom<Action> for cloud::DropletAction {
+    type Error = String;
+
+    fn try_from(wire: Action) -> Result<Self, String> {
+        let status = match wire.status.as_str() {
+            "in-progress" => ActionStatus::InProgress,
+            "completed" => ActionStatus::Completed,
+            "errored" => ActionStatus::Errored,
+            other => return Err(format!("unknown status {other:?}")),
+        };
+        Ok(Self {
+            id: ActionId(wire.id),
+            droplet: wire.resource_id.map(DropletId),
+            kind: wire.kind,
+            status,
+            started_at: wire.started_at,
+            completed_at: wire.completed_at,
+        })
+    }
+}
+
+#[derive(Deserialize)]
+pub struct Tag {
+    name: String,
+    #[serde(default)]
+    resources: Value,
+}
+
+impl TryFrom<Tag> for TagSummary {
+    type Error = String;
+
+    fn try_from(wire: Tag) -> Result<Self, String> {
+        let count = wire.resources.pointer("/droplets/count").and_then(Value::as_u64);
+        let count = count.or((wire.resources["count"] == 0).then_some(0));
+        Ok(Self { name: wire.name, droplets: count.ok_or("the number of droplets is missing")? })
+    }
+}
+
+#[derive(Deserialize)]
+pub struct InvoiceItem {
+    #[serde(default, deserialize_with = "optional")]
+    product: String,
+    /// Any string, also an empty one.
+    #[serde(default)]
+    resource_id: Value,
+    #[serde(default, deserialize_with = "optional")]
+    resource_uuid: Option<String>,
+    #[serde(default, deserialize_with = "optional")]
+    description: String,
+    /// A credit is negative.
+    #[serde(default)]
+    amount: Value,
+    #[serde(default, deserialize_with = "optional")]
+    end_time: Option<Timestamp>,
+}
+
+impl TryFrom<InvoiceItem> for cluster::InvoiceItem {
+    type Error = String;
+
+    fn try_from(wire: InvoiceItem) -> Result<Self, String> {
+        // Other products, such as "Droplet Snapshots", have ids of their own kind.
+        let is_droplet = wire.product.trim_end_matches('s').ends_with("Droplet");
+        let uuids = wire.resource_uuid.as_deref().into_iter().chain(wire.resource_id.as_str());
+        let uuid = uuids.filter(|_| !is_droplet).find(|uuid| !uuid.is_empty()).map(str::to_owned);
+        Ok(Self {
+            droplet: to_integer(&wire.resource_id).filter(|_| is_droplet).map(DropletId),
+            uuid,
+            description: wire.description,
+            amount: to_number(&wire.amount).filter(|amount| amount.is_finite()),
+            until: wire.end_time,
+        })
+    }
+}
+
+#[derive(Deserialize)]
+pub struct Account {
+    #[serde(default, deserialize_with = "optional")]
+    uuid: Option<String>,
+    #[serde(default, deserialize_with = "optional")]
+    team: Value,
+    #[serde(default, deserialize_with = "optional_integer")]
+    droplet_limit: Option<u64>,
+}
+
+impl TryFrom<Account> for cloud::Account {
+    type Error = String;
+
+    fn try_from(wire: Account) -> Result<Self, String> {
+        let team = wire.team.get("uuid").and_then(Value::as_str).map(str::to_owned);
+        Ok(Self { id: team.or(wire.uuid), droplet_limit: wire.droplet_limit })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn only_a_tag_without_any_resource_may_lack_its_number_of_droplets() {
+        let tag = |count| from_value::<Tag>(json!({ "name": "web", "resources": { "count": count } })).unwrap();
+        assert_eq!([0, 1].map(|count| TagSummary::try_from(tag(count)).ok().map(|tag| tag.droplets)), [Some(0), None]);
+    }
+
+    #[test]
+    fn an_invoice_may_have_credits_and_gaps() {
+        let read = |item| cluster::InvoiceItem::try_from(from_value::<InvoiceItem>(item).unwrap()).unwrap();
+        assert_eq!(read(json!({ "product": "Credits", "amount": "-5.00", "end_time": "" })).amount, Some(-5.0));
+        assert_eq!(read(json!({})).amount, None);
+    }
+}

@@ -1,0 +1,195 @@
+//! Errors of the cloud. Their text starts with the cause, says what to do, and never contains the token.
+
+use std::fmt;
+use std::mem::discriminant;
+use std::time::Duration;
+
+use crate::model::cluster::{FailureClass, seconds_left};
+
+/// The kind of an error, grouped by what can be done about it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CloudErrorKind {
+    /// DigitalOcean is busy or has a fault; the same request may succeed later.
+    Temporary,
+    RateLimited {
+        /// How long to wait, if the server said so.
+        retry_after: Option<Duration>,
+    },
+    /// The token is wrong, expired or revoked.
+    InvalidToken,
+    /// A proxy or network login page asks for credentials; the token may be fine.
+    LoginPage,
+    /// The token lacks a scope.
+    MissingScope {
+        /// The scope that the request needs, such as `droplet:create`.
+        scope: &'static str,
+    },
+    /// The resource does not exist, or not yet.
+    NotFound,
+    /// An account limit is reached. Retrying does not help.
+    AccountLimit,
+    /// The droplet size is not available in the region. Another one may be.
+    SizeUnavailable,
+    /// DigitalOcean rejects this request and will reject it again.
+    Rejected,
+    /// No connection, or no response in time.
+    Unreachable,
+    /// The response cannot be from the API.
+    InvalidResponse,
+}
+
+impl CloudErrorKind {
+    /// Returns true if both are the same problem, even if the server asks to wait for different times.
+    pub fn is_same_problem(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::MissingScope { scope }, Self::MissingScope { scope: other }) => scope == other,
+            _ => discriminant(self) == discriminant(other),
+        }
+    }
+}
+
+/// A failed call.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CloudError {
+    pub kind: CloudErrorKind,
+    /// Method and path, such as `POST /v2/droplets`.
+    pub request: String,
+    /// The HTTP status, if there was a response.
+    pub status: Option<u16>,
+    /// The server's message or the cause, safe to print, at most 300 characters.
+    pub message: String,
+}
+
+impl CloudError {
+    /// Returns true if the request may have been executed although it failed.
+    pub fn may_have_succeeded(&self) -> bool {
+        match self.kind {
+            CloudErrorKind::Unreachable | CloudErrorKind::InvalidResponse => true,
+            CloudErrorKind::Temporary => self.status.is_none_or(|status| status >= 500),
+            _ => false,
+        }
+    }
+
+    /// Returns true if the same request may succeed later.
+    pub fn is_transient(&self) -> bool {
+        matches!(
+            self.kind,
+            CloudErrorKind::Temporary
+                | CloudErrorKind::RateLimited { .. }
+                | CloudErrorKind::Unreachable
+                | CloudErrorKind::InvalidResponse
+        )
+    }
+
+    /// Returns true if the resource does not exist.
+    pub fn is_not_found(&self) -> bool {
+        self.kind == CloudErrorKind::NotFound
+    }
+
+    /// Returns true for authentication and permission errors.
+    pub fn is_unauthorized(&self) -> bool {
+        matches!(
+            self.kind,
+            CloudErrorKind::InvalidToken | CloudErrorKind::LoginPage | CloudErrorKind::MissingScope { .. }
+        )
+    }
+
+    /// Returns the class that decides how long operations back off.
+    pub fn failure_class(&self) -> FailureClass {
+        match self.kind {
+            CloudErrorKind::AccountLimit => FailureClass::Limit,
+            CloudErrorKind::Rejected | CloudErrorKind::SizeUnavailable => FailureClass::Refused,
+            _ if self.is_unauthorized() => FailureClass::Refused,
+            _ => FailureClass::Api,
+        }
+    }
+
+    /// Returns what went wrong and what to do. The last sentence has no full stop, so that more can be added.
+    pub fn explain(&self) -> String {
+        format!("{self}. {}", self.advice())
+    }
+
+    fn advice(&self) -> String {
+        let advice = match &self.kind {
+            CloudErrorKind::RateLimited { retry_after: Some(wait) } => {
+                return format!("Try again in {}s", seconds_left(*wait));
+            }
+            CloudErrorKind::MissingScope { .. } => "Create a token that has it (docs/setup.md lists all scopes)",
+            CloudErrorKind::Temporary => "This usually passes within minutes",
+            CloudErrorKind::RateLimited { retry_after: None } => "Wait a few minutes, or poll less often",
+            CloudErrorKind::InvalidToken => {
+                "Create a new token in the control panel under API, and pass it with --token-file or \
+                 DIGITALOCEAN_ACCESS_TOKEN"
+            }
+            CloudErrorKind::NotFound => "Check the name in the configuration",
+            CloudErrorKind::AccountLimit => "Ask DigitalOcean to raise it, or delete something",
+            CloudErrorKind::SizeUnavailable => "Set `fallback_sizes` in the configuration to try others",
+            CloudErrorKind::Rejected => "If the message names a setting, correct it in the configuration",
+            CloudErrorKind::Unreachable => "Check the network and the API URL, if you have set one",
+            CloudErrorKind::LoginPage | CloudErrorKind::InvalidResponse => "Check the API URL and any proxy",
+        };
+        advice.to_owned()
+    }
+}
+
+impl fmt::Display for CloudError {
+    /// Writes the cause as the start of a sentence, without a full stop.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (request, message) = (&self.request, self.message.trim_end_matches('.'));
+        match &self.kind {
+            CloudErrorKind::Temporary if self.status.is_some_and(|status| status < 500) => {
+                write!(f, "DigitalOcean is busy: {message}")
+            }
+            CloudErrorKind::Temporary => write!(f, "DigitalOcean is not available: {message}"),
+            CloudErrorKind::RateLimited { .. } => f.write_str("The API request limit is reached"),
+            CloudErrorKind::InvalidToken if self.status.is_some() => f.write_str("DigitalOcean rejected the token"),
+            CloudErrorKind::InvalidToken => f.write_str(message),
+            CloudErrorKind::LoginPage => f.write_str("The response is a login page, not from DigitalOcean"),
+            CloudErrorKind::MissingScope { scope } => write!(f, "The token lacks the scope {scope}"),
+            CloudErrorKind::NotFound => write!(f, "DigitalOcean found nothing for {request}"),
+            CloudErrorKind::AccountLimit => write!(f, "An account limit is reached: {message}"),
+            CloudErrorKind::Rejected | CloudErrorKind::SizeUnavailable => {
+                write!(f, "DigitalOcean rejected {request}: {message}")
+            }
+            CloudErrorKind::Unreachable => write!(f, "Cannot reach DigitalOcean: {message}"),
+            CloudErrorKind::InvalidResponse => write!(f, "Invalid response to {request}: {message}"),
+        }?;
+        self.status.map_or(Ok(()), |status| write!(f, " (HTTP {status})"))
+    }
+}
+
+impl std::error::Error for CloudError {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn error(kind: CloudErrorKind, status: u16, message: &str) -> CloudError {
+        CloudError { kind, request: "GET /v2/droplets".to_owned(), status: Some(status), message: message.to_owned() }
+    }
+
+    #[test]
+    fn the_text_starts_with_the_cause_and_ends_with_advice() {
+        let rejected = error(CloudErrorKind::InvalidToken, 401, "Unable to authenticate you.");
+        assert!(rejected.explain().starts_with("DigitalOcean rejected the token (HTTP 401). Create a new token"));
+        let busy = error(CloudErrorKind::Temporary, 503, "Service Unavailable.");
+        assert_eq!(
+            busy.explain(),
+            "DigitalOcean is not available: Service Unavailable (HTTP 503). This usually passes within minutes"
+        );
+    }
+
+    #[test]
+    fn a_wait_of_less_than_a_second_is_rounded_up() {
+        let kind = CloudErrorKind::RateLimited { retry_after: Some(Duration::from_millis(300)) };
+        assert!(error(kind, 429, "").explain().ends_with("Try again in 1s"));
+    }
+
+    #[test]
+    fn missing_scopes_are_different_problems_and_waits_are_not() {
+        let limited = |seconds| CloudErrorKind::RateLimited { retry_after: Some(Duration::from_secs(seconds)) };
+        assert!(limited(1).is_same_problem(&limited(2)));
+        let scope = |scope| CloudErrorKind::MissingScope { scope };
+        assert!(!scope("droplet:read").is_same_problem(&scope("tag:read")));
+    }
+}

@@ -1,0 +1,223 @@
+//! The interface to a cloud: the trait [`Cloud`] and its errors. `digitalocean` implements it over HTTP, and `simulator`
+//! in memory. `consistent` wraps either, so that reads show the writes before them. The program uses them as trait objects (`dynamic`).
+
+mod clock;
+mod consistent;
+pub mod digitalocean;
+mod dynamic;
+mod error;
+mod recent_requests;
+mod request;
+mod types;
+
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use clock::{Clock, ServerClock, SystemClock, WrongClock};
+pub(crate) use consistent::ConsistentCloud;
+pub(crate) use dynamic::DynCloud;
+pub use error::{CloudError, CloudErrorKind};
+#[doc(hidden)]
+pub use recent_requests::RecentRequests as RequestLog;
+pub use recent_requests::{RecentRequests, SentRequest};
+pub use request::ApiRequest;
+use tokio::time::{Instant, sleep};
+pub use types::{
+    Account, ActionId, ActionStatus, DropletAction, NewDroplet, NewLoadBalancer, SshKey, TagSummary, Usage, Window,
+};
+#[doc(hidden)]
+pub use types::{DropletListing, RebootMethod};
+
+use crate::io::hook::{Hooks, Processes};
+use crate::model::cluster::{
+    Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId,
+    LoadBalancerSeries, Pool, PoolEvent, Size,
+};
+
+/// The environment variables that may contain the API token, in order of precedence. Other programs must not get them.
+pub const TOKEN_VARIABLES: [&str; 3] = ["DIGITALOCEAN_ACCESS_TOKEN", "DIGITALOCEAN_TOKEN", "API_TOKEN"];
+
+/// How long a new tag may be missing.
+const NEW_TAG_TIMEOUT: Duration = Duration::from_secs(10);
+const NEW_TAG_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The result of a call to the cloud.
+pub type Result<T> = std::result::Result<T, CloudError>;
+
+/// An account with droplets, load balancers, tags and metrics.
+///
+/// Lists are complete. Calls have a deadline, and are retried where repeating them is harmless.
+pub trait Cloud: Send + Sync + 'static {
+    /// Returns another handle to the same account. The requests that are sent with it are added to `recent`.
+    #[must_use]
+    fn with_log(&self, recent: &RecentRequests) -> Self
+    where
+        Self: Sized;
+
+    /// Returns all droplets with this tag. A droplet created a moment ago may be missing.
+    fn droplets(&self, tag: &str) -> impl Future<Output = Result<Vec<Droplet>>> + Send;
+
+    /// Returns all droplets of the account.
+    fn all_droplets(&self) -> impl Future<Output = Result<Vec<Droplet>>> + Send;
+
+    /// Like [`Self::all_droplets`], but with gaps instead of errors. Only for watching: hidden tags look like none.
+    #[doc(hidden)]
+    fn readable_droplets(&self) -> impl Future<Output = Result<DropletListing>> + Send {
+        async { Ok(DropletListing { droplets: self.all_droplets().await?, ..DropletListing::default() }) }
+    }
+
+    /// Returns the same droplets as [`Self::droplets`], as the API's own JSON objects.
+    fn droplet_documents(&self, tag: &str) -> impl Future<Output = Result<Vec<serde_json::Value>>> + Send;
+
+    fn droplet(&self, id: DropletId) -> impl Future<Output = Result<Droplet>> + Send;
+
+    /// Creates a droplet. After an error with [`CloudError::may_have_succeeded`] it may exist: search for it by a unique
+    /// tag before creating another one.
+    fn create_droplet(&self, new: &NewDroplet) -> impl Future<Output = Result<Droplet>> + Send;
+
+    /// Deletes a droplet. Succeeds if it is already gone.
+    fn delete_droplet(&self, id: DropletId) -> impl Future<Output = Result<()>> + Send;
+
+    /// Asks the droplet's operating system to shut down. Returns `None` if it is already off.
+    fn shut_down(&self, id: DropletId) -> impl Future<Output = Result<Option<ActionId>>> + Send;
+
+    /// Cuts a droplet's power. Returns `None` if it is already off.
+    fn power_off(&self, id: DropletId) -> impl Future<Output = Result<Option<ActionId>>> + Send;
+
+    /// Powers a droplet on. Returns `None` if it is already on.
+    fn power_on(&self, id: DropletId) -> impl Future<Output = Result<Option<ActionId>>> + Send;
+
+    /// Starts a reboot. The droplet's status may never show it. After an error with [`CloudError::may_have_succeeded`], look for it in
+    /// [`Self::actions`].
+    #[doc(hidden)]
+    fn reboot(&self, id: DropletId, method: RebootMethod) -> impl Future<Output = Result<ActionId>> + Send {
+        let (request, message) = (ApiRequest::reboot(id, method).to_string(), "it is not supported".to_owned());
+        std::future::ready(Err(CloudError { kind: CloudErrorKind::Rejected, request, status: None, message }))
+    }
+
+    /// Starts a snapshot of a droplet. After an error with [`CloudError::may_have_succeeded`], look for it in
+    /// [`Self::actions`].
+    fn take_snapshot(&self, id: DropletId, name: &str) -> impl Future<Output = Result<ActionId>> + Send;
+
+    fn action(&self, droplet: DropletId, action: ActionId) -> impl Future<Output = Result<DropletAction>> + Send;
+
+    /// Returns the action history of a droplet, newest first.
+    fn actions(&self, droplet: DropletId) -> impl Future<Output = Result<Vec<DropletAction>>> + Send;
+
+    /// Returns all droplet snapshots.
+    fn snapshots(&self) -> impl Future<Output = Result<Vec<Image>>> + Send;
+
+    fn private_images(&self) -> impl Future<Output = Result<Vec<Image>>> + Send;
+
+    /// Returns all droplet sizes on sale.
+    fn sizes(&self) -> impl Future<Output = Result<Vec<Size>>> + Send;
+
+    fn load_balancers(&self) -> impl Future<Output = Result<Vec<LoadBalancer>>> + Send;
+
+    fn load_balancer(&self, id: &LoadBalancerId) -> impl Future<Output = Result<LoadBalancer>> + Send;
+
+    /// Returns when a load balancer that has been read was created, if that is known.
+    #[doc(hidden)]
+    fn load_balancer_created_at(&self, _id: &LoadBalancerId) -> Option<jiff::Timestamp> {
+        None
+    }
+
+    /// Creates a load balancer. After an error with [`CloudError::may_have_succeeded`] it may exist: search for its name.
+    fn create_load_balancer(&self, new: &NewLoadBalancer) -> impl Future<Output = Result<LoadBalancer>> + Send;
+
+    /// Adds droplets to a load balancer. Succeeds if they are already there.
+    fn attach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> impl Future<Output = Result<()>> + Send;
+
+    /// Removes droplets from a load balancer. Succeeds if they are not there.
+    fn detach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> impl Future<Output = Result<()>> + Send;
+
+    /// Returns the droplets of all Autoscale Pools, which can destroy them at any time.
+    fn pool_members(&self) -> impl Future<Output = Result<Vec<DropletId>>> + Send;
+
+    /// Returns all Autoscale Pools with their droplets. A cloud without this service has none.
+    fn pools(&self) -> impl Future<Output = Result<Vec<Pool>>> + Send {
+        async { Ok(Vec::new()) }
+    }
+
+    /// Returns the last changes of a pool's size, in any order.
+    fn pool_history(&self, _pool: &str) -> impl Future<Output = Result<Vec<PoolEvent>>> + Send {
+        async { Ok(Vec::new()) }
+    }
+
+    fn firewalls(&self) -> impl Future<Output = Result<Vec<Firewall>>> + Send;
+
+    /// Moves a droplet to a project.
+    fn assign_to_project(&self, project: &str, id: DropletId) -> impl Future<Output = Result<()>> + Send;
+
+    /// Returns all tags of the account.
+    fn tags(&self) -> impl Future<Output = Result<Vec<TagSummary>>> + Send;
+
+    /// Returns the number of droplets with this tag, which may not exist.
+    fn count_tagged(&self, tag: &str) -> impl Future<Output = Result<u64>> + Send;
+
+    /// Creates a tag. Succeeds if it exists.
+    fn create_tag(&self, tag: &str) -> impl Future<Output = Result<()>> + Send;
+
+    /// Deletes a tag and removes it from all resources. Succeeds if it does not exist.
+    fn delete_tag(&self, tag: &str) -> impl Future<Output = Result<()>> + Send;
+
+    /// Adds an existing tag to a droplet.
+    fn tag_droplet(&self, tag: &str, id: DropletId) -> impl Future<Output = Result<()>> + Send;
+
+    /// Creates a tag if necessary, and adds it to a droplet. For a moment, a new tag may not be found.
+    fn add_tag(&self, tag: &str, id: DropletId) -> impl Future<Output = Result<()>> + Send {
+        async move {
+            self.create_tag(tag).await?;
+            let deadline = Instant::now() + NEW_TAG_TIMEOUT;
+            loop {
+                match self.tag_droplet(tag, id).await {
+                    Err(error) if error.is_not_found() && Instant::now() < deadline => sleep(NEW_TAG_INTERVAL).await,
+                    result => return result,
+                }
+            }
+        }
+    }
+
+    /// Removes a tag from a droplet. Succeeds if the droplet does not have it.
+    fn untag_droplet(&self, tag: &str, id: DropletId) -> impl Future<Output = Result<()>> + Send;
+
+    /// Returns the invoice for the current month.
+    fn invoice(&self) -> impl Future<Output = Result<Vec<InvoiceItem>>> + Send;
+
+    /// Returns the account's id and limits.
+    fn account(&self) -> impl Future<Output = Result<Account>> + Send;
+
+    /// Returns the name of the token's team, if it has one.
+    #[doc(hidden)]
+    fn team_name(&self) -> impl Future<Output = Result<Option<String>>> + Send {
+        async { Ok(None) }
+    }
+
+    /// Returns a metric of a droplet. It is empty if the droplet is new or has no metrics agent.
+    fn droplet_series(
+        &self,
+        id: DropletId,
+        series: DropletSeries,
+        window: Window,
+    ) -> impl Future<Output = Result<Vec<LabelledSeries>>> + Send;
+
+    /// Returns a metric of a load balancer.
+    fn load_balancer_series(
+        &self,
+        id: &LoadBalancerId,
+        series: LoadBalancerSeries,
+        window: Window,
+    ) -> impl Future<Output = Result<Vec<LabelledSeries>>> + Send;
+
+    /// Returns what runs the user's programs for the droplets of this account.
+    #[doc(hidden)]
+    fn hooks(&self) -> Arc<dyn Hooks> {
+        Arc::new(Processes)
+    }
+
+    fn clock(&self) -> &ServerClock;
+
+    /// Returns how much of the request limits is used.
+    fn usage(&self) -> Usage;
+}

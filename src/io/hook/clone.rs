@@ -1,0 +1,133 @@
+//! The programs for a cluster's droplets. Each runs on this machine or on the droplet.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::{HookCall, Hooks};
+use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Nonce};
+
+/// How long one run of `clone.check` may take.
+const CHECK_LIMIT: Duration = Duration::from_secs(30);
+
+/// Lets a program on this machine log in with the keys in `ssh-agent`.
+const AGENT_VARIABLE: &str = "SSH_AUTH_SOCK";
+
+/// Ends when a new droplet has run its user data and installed its agents. `assets/dispatch.sh` allows it for every key.
+pub(crate) const WAIT_FOR_CLOUD_INIT: &str = "cloud-init status --wait";
+
+/// A clone whose last words are read. Clusters of different accounts can have the same name, so it names its account.
+#[derive(Debug, Clone)]
+pub struct FailedClone {
+    pub droplet: Droplet,
+    /// The ID of its account, if the token may read that.
+    pub account: Option<String>,
+    /// The base droplet of its cluster.
+    pub base: Option<DropletId>,
+    /// The server's time.
+    pub at: Timestamp,
+}
+
+/// A program for a droplet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HookCommand {
+    /// A program on this machine, and its arguments.
+    Local(Vec<String>),
+    /// A line for the user's shell on the droplet.
+    Remote(String),
+}
+
+impl HookCommand {
+    pub(crate) fn is_remote(&self) -> bool {
+        matches!(self, Self::Remote(_))
+    }
+
+    /// Names it without its arguments, which may contain a secret.
+    pub fn name(&self) -> String {
+        match self {
+            Self::Local(words) => super::program_name(words),
+            Self::Remote(line) => {
+                let is_program = |word: &&str| word.chars().all(|c| c.is_alphanumeric() || "/._-~".contains(c));
+                format!("{} over SSH", line.split_whitespace().next().filter(is_program).unwrap_or("a command"))
+            }
+        }
+    }
+}
+
+/// The programs of a cluster that `CloneSpec` cannot hold. Of a check or drain command on the droplet, it only has the name.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct CloneHooks {
+    pub prepare: Option<Preparation>,
+    /// `clone.check`, if it runs on the droplet.
+    pub remote_check: Option<String>,
+    /// `clone.drain`, if it runs on the droplet.
+    pub remote_drain: Option<String>,
+    /// `record`: whether dropscale logs in to keep programs and last words.
+    pub records: bool,
+}
+
+/// What makes a new clone ready for its check.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Preparation {
+    pub command: HookCommand,
+    /// The longest time for it, including the wait for the first login.
+    pub timeout: Duration,
+}
+
+/// One run of a program for a droplet.
+#[derive(Debug, Clone)]
+pub struct CloneCall {
+    pub command: HookCommand,
+    pub droplet: Droplet,
+    /// The longest time that it is waited for.
+    pub limit: Duration,
+    /// Whether its output is kept.
+    pub has_output: bool,
+    /// Lets [`Hooks::is_running`] find it on the droplet.
+    pub mark: Option<Nonce>,
+}
+
+impl CloneCall {
+    pub(crate) fn check(hooks: &dyn Hooks, spec: &ClusterSpec, droplet: &Droplet) -> Self {
+        let command = choose(hooks.of_cluster(&spec.name).remote_check, &spec.clone.check);
+        Self { command, droplet: droplet.clone(), limit: CHECK_LIMIT, has_output: false, mark: None }
+    }
+
+    pub(crate) fn drain(hooks: &dyn Hooks, spec: &ClusterSpec, droplet: &Droplet, limit: Duration) -> Self {
+        let command = choose(hooks.of_cluster(&spec.name).remote_drain, &spec.clone.drain);
+        Self { command, droplet: droplet.clone(), limit, has_output: true, mark: None }
+    }
+
+    pub(crate) fn prepare(preparation: &Preparation, droplet: &Droplet, mark: &Nonce) -> Self {
+        let (command, limit) = (preparation.command.clone(), preparation.timeout);
+        Self { command, droplet: droplet.clone(), limit, has_output: true, mark: Some(mark.clone()) }
+    }
+
+    pub(crate) fn wait_for_cloud_init(droplet: &Droplet, limit: Duration) -> Self {
+        let command = HookCommand::Remote(WAIT_FOR_CLOUD_INIT.to_owned());
+        Self { command, droplet: droplet.clone(), limit, has_output: false, mark: None }
+    }
+
+    /// Returns the call of a program on this machine. Variables tell it about the droplet.
+    pub(crate) fn here(&self, words: &[String]) -> HookCall {
+        let droplet = &self.droplet;
+        let address = |is_public| {
+            let found = droplet.addresses.iter().find(|address| address.public == is_public);
+            found.map_or_else(String::new, |address| address.ip.clone())
+        };
+        let image = droplet.image.as_ref().map_or_else(String::new, |image| image.name.clone());
+        let mut variables = vec![
+            ("DROPSCALE_DROPLET", droplet.name.clone()),
+            ("DROPSCALE_DROPLET_ID", droplet.id.to_string()),
+            ("DROPSCALE_PUBLIC_IP", address(true)),
+            ("DROPSCALE_PRIVATE_IP", address(false)),
+            ("DROPSCALE_SNAPSHOT", image),
+        ];
+        variables.extend(std::env::var(AGENT_VARIABLE).ok().map(|socket| (AGENT_VARIABLE, socket)));
+        HookCall { words: words.to_vec(), variables, limit: self.limit, has_output: self.has_output }
+    }
+}
+
+fn choose(remote: Option<String>, local: &[String]) -> HookCommand {
+    remote.map_or_else(|| HookCommand::Local(local.to_vec()), HookCommand::Remote)
+}

@@ -1,0 +1,126 @@
+//! Runs the programs that users have configured. `process` runs one on this machine, and `clone` has those for a cluster's droplets.
+//! `contact` tells a fault of the connection that passes from one that lasts.
+
+mod clone;
+mod contact;
+mod process;
+
+use std::fmt;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+
+pub(crate) use self::clone::WAIT_FOR_CLOUD_INIT;
+pub use self::clone::{CloneCall, CloneHooks, FailedClone, HookCommand, Preparation};
+pub(crate) use self::contact::Contact;
+pub use self::process::Processes;
+pub(crate) use self::process::{is_executable, program_name, run_here};
+use crate::model::cluster::{ClusterSpec, Droplet, Nonce};
+use crate::util::text::clean;
+
+#[derive(Debug, Clone)]
+pub struct HookCall {
+    /// The program and its arguments.
+    pub words: Vec<String>,
+    /// Its environment, besides `PATH`, `HOME` and `LANG`.
+    pub variables: Vec<(&'static str, String)>,
+    /// After this time, it is killed with its children.
+    pub limit: Duration,
+    /// Whether its output is read. Otherwise it is discarded.
+    pub has_output: bool,
+}
+
+/// The reason why a program did not succeed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum HookError {
+    /// It was not started, or its shell did not find a command.
+    #[error("{0}")]
+    CannotRun(String),
+    /// It should run on a droplet, but the login has failed.
+    #[error("cannot log in: {0}")]
+    NoLogin(String),
+    /// No login was attempted, because an earlier one has failed for this reason.
+    #[error("cannot log in: {0}")]
+    LoginPaused(String),
+    /// The dispatcher on the droplet has refused the request.
+    #[error("the key does not allow this command. Compare its line in authorized_keys with the configuration")]
+    NotAllowed,
+    /// It has started on the droplet, and may still be running.
+    #[error("connection lost")]
+    ConnectionLost,
+    /// It did not end within its limit.
+    #[error("it did not end in time")]
+    TimedOut,
+    /// It has ended with an error.
+    #[error("{text}")]
+    Failed {
+        /// Its exit code, unless a signal has ended it or its end is unknown.
+        code: Option<i32>,
+        /// The exit status, and the last line of its errors.
+        text: String,
+    },
+}
+
+impl HookError {
+    /// Returns true if it says nothing about the program or the droplet.
+    pub fn is_of_connection(&self) -> bool {
+        match self {
+            Self::NoLogin(_) | Self::LoginPaused(_) | Self::ConnectionLost => true,
+            Self::CannotRun(_) | Self::NotAllowed | Self::TimedOut | Self::Failed { .. } => false,
+        }
+    }
+}
+
+/// How a program has ended, and the end of what it has written.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HookEnd {
+    pub result: Result<(), HookError>,
+    /// Its standard output.
+    pub stdout: String,
+    /// Its standard error.
+    pub stderr: String,
+}
+
+impl From<Result<String, HookError>> for HookEnd {
+    fn from(result: Result<String, HookError>) -> Self {
+        Self { stdout: result.clone().unwrap_or_default(), stderr: String::new(), result: result.map(drop) }
+    }
+}
+
+/// Runs programs. Simulations in virtual time have their own.
+pub trait Hooks: fmt::Debug + Send + Sync {
+    /// Returns the standard output of a program that succeeds. Dropping the future kills the program.
+    fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>>;
+
+    /// Returns what a cluster's configuration has beyond its `ClusterSpec`.
+    fn of_cluster(&self, _name: &str) -> CloneHooks {
+        CloneHooks::default()
+    }
+
+    /// Keeps the last log lines of a clone that is about to be removed.
+    fn keep_last_words(&self, _spec: &ClusterSpec, _clone: FailedClone) -> BoxFuture<'static, ()> {
+        async {}.boxed()
+    }
+
+    /// Asks a droplet whether a command with this mark is still running there. The dispatcher of 0.3.0 does not allow the question.
+    fn is_running(&self, _droplet: &Droplet, _mark: &Nonce) -> BoxFuture<'static, Result<bool, HookError>> {
+        async { Err(HookError::NotAllowed) }.boxed()
+    }
+
+    /// Runs a program for a droplet.
+    fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
+        match &call.command {
+            HookCommand::Local(words) => self.run(call.here(words)).map(HookEnd::from).boxed(),
+            HookCommand::Remote(_) => {
+                async { Err(HookError::CannotRun("SSH is not set up".to_owned())).into() }.boxed()
+            }
+        }
+    }
+}
+
+/// Describes a failure with the last line of a program's errors.
+pub(crate) fn describe_failure(status: &str, stderr: &str) -> String {
+    let last_line = stderr.lines().rfind(|line| !line.trim().is_empty());
+    last_line.map_or_else(|| status.to_owned(), |line| format!("{status}: {}", clean(line.trim())))
+}

@@ -1,0 +1,202 @@
+//! Runs a program on this machine. It gets none of our own variables, since those may contain the token.
+
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use process_wrap::tokio::{CommandWrap, CommandWrapper, ProcessSession};
+use rustix::fs::{Access, access};
+use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+
+use super::{HookCall, HookEnd, HookError, Hooks, describe_failure};
+use crate::util::hang::unless_hanging;
+use crate::util::sandbox::{explain_exit, explain_io};
+
+/// The most bytes of each output that are kept.
+const MAX_OUTPUT_BYTES: usize = 4096;
+
+/// How long the output may take after the program has ended. What it has started in the background can keep the pipe open.
+const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// A program that has not started by then is on a drive that hangs.
+const START_LIMIT: Duration = Duration::from_secs(30);
+
+const NO_SHELL: &str = r#"there is no such program. No shell reads the text, so write a list: ["PROGRAM", "ARGUMENT"], or ["sh", "-c", "LINE"]"#;
+
+/// Runs programs on this machine.
+#[derive(Debug)]
+pub struct Processes;
+
+impl Hooks for Processes {
+    fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
+        Box::pin(async {
+            let end = run_here(call).await;
+            end.result.map(|()| end.stdout)
+        })
+    }
+}
+
+pub async fn run_here(call: HookCall) -> HookEnd {
+    let (mut out, mut errors) = (Vec::new(), Vec::new());
+    let has_tilde = call.words.iter().skip(1).any(|word| word.starts_with("~/"));
+    let status = wait_for_exit(call, &mut out, &mut errors).await;
+    let [stdout, stderr] = [out, errors].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    let result = status.and_then(|status| {
+        let text = explain_exit(describe_failure(&status.to_string(), &stderr), status, &stderr);
+        let text =
+            if has_tilde && stderr.contains("~/") { format!("{text}. `~` is not expanded in arguments") } else { text };
+        match status.code() {
+            Some(0) => Ok(()),
+            Some(126 | 127) => Err(HookError::CannotRun(text)),
+            code => Err(HookError::Failed { code, text }),
+        }
+    });
+    HookEnd { result, stdout, stderr }
+}
+
+async fn wait_for_exit(call: HookCall, out: &mut Vec<u8>, errors: &mut Vec<u8>) -> Result<ExitStatus, HookError> {
+    let cannot_run = |error: io::Error| HookError::CannotRun(explain_io(&error));
+    let (limit, name) = (call.limit, format!("the start of {}", call.words.first().map_or("", String::as_str)));
+    let (mut child, mut group) = unless_hanging(name, START_LIMIT, move || start(call)).await.map_err(cannot_run)??;
+    let (mut stdout, mut stderr) = (child.stdout.take(), child.stderr.take());
+    let status = {
+        let mut reading = Box::pin(futures::future::join(read_end(&mut stdout, out), read_end(&mut stderr, errors)));
+        let ending = async {
+            tokio::select! {
+                _ = &mut reading => child.wait().await,
+                status = child.wait() => {
+                    let _ = timeout(LAST_OUTPUT_TIMEOUT, reading).await;
+                    status
+                }
+            }
+        };
+        timeout(limit, ending).await.map_err(|_| HookError::TimedOut)?.map_err(cannot_run)?
+    };
+    // What it has started in the background may continue.
+    group.0 = None;
+    let open_pipes = [stdout.map(TryInto::try_into), stderr.map(TryInto::try_into)];
+    open_pipes.into_iter().flatten().flatten().for_each(discard);
+    Ok(status)
+}
+
+/// Blocks until the program has been loaded from its file.
+fn start(HookCall { words, variables, has_output, .. }: HookCall) -> Result<(Child, RunningGroup), HookError> {
+    let (program, arguments) = words.split_first().ok_or_else(|| HookError::CannotRun("no command".to_owned()))?;
+    let cannot_run = |error: io::Error| {
+        let is_line = error.kind() == ErrorKind::NotFound && is_command_line(program);
+        HookError::CannotRun(if is_line { NO_SHELL.to_owned() } else { explain_io(&error) })
+    };
+    let output = || if has_output { Stdio::piped() } else { Stdio::null() };
+    let mut command = isolated(program).map_err(cannot_run)?;
+    command.args(arguments).envs(variables).stdin(Stdio::null()).stdout(output()).stderr(output());
+    let child = command.spawn().map_err(cannot_run)?;
+    let group = RunningGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
+    Ok((child, group))
+}
+
+fn isolated(program: &str) -> io::Result<Command> {
+    let inherited = ["PATH", "HOME", "LANG"].into_iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
+    let mut command = Command::new(program);
+    command.env_clear().envs(inherited);
+    // Its own session has no terminal, so a question fails at once. In our session, it would suspend the program.
+    ProcessSession.pre_spawn(&mut command, &CommandWrap::from(Command::new(program)))?;
+    Ok(command)
+}
+
+/// A program in the background dies when it writes to a closed pipe. `cat` keeps the pipe open, even after dropscale has exited.
+fn discard(pipe: Stdio) {
+    let _ = isolated("cat").and_then(|mut cat| cat.stdin(pipe).stdout(Stdio::null()).stderr(Stdio::null()).spawn());
+}
+
+fn is_command_line(program: &str) -> bool {
+    program.contains(char::is_whitespace) && !Path::new(program).exists()
+}
+
+/// Returns the program without its arguments, which may contain a secret. They may have been written into the same text.
+pub fn program_name(words: &[String]) -> String {
+    match words.first().map_or("", String::as_str) {
+        line if is_command_line(line) => {
+            format!("{} …", line.split_whitespace().next().filter(|word| !word.contains('=')).unwrap_or("a line"))
+        }
+        program => program.to_owned(),
+    }
+}
+
+/// Returns true if a program with this name or path can be started.
+pub fn is_executable(program: &str) -> bool {
+    let is_runnable = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
+    if program.contains('/') {
+        return is_runnable(Path::new(program));
+    }
+    let folders = std::env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
+    std::env::split_paths(&folders).any(|folder| is_runnable(&folder.join(program)))
+}
+
+/// Reads a pipe until it closes, and keeps its last bytes. Then there is no pipe any more.
+async fn read_end(open: &mut Option<impl AsyncRead + Unpin>, kept: &mut Vec<u8>) {
+    let Some(pipe) = open else { return };
+    let mut chunk = vec![0; 4 * MAX_OUTPUT_BYTES];
+    while let Ok(length @ 1..) = pipe.read(&mut chunk).await {
+        kept.extend_from_slice(&chunk[..length]);
+        kept.drain(..kept.len().saturating_sub(MAX_OUTPUT_BYTES));
+    }
+    *open = None;
+}
+
+/// The process group of a running program. Dropping this kills the program and its children.
+struct RunningGroup(Option<Pid>);
+
+impl Drop for RunningGroup {
+    fn drop(&mut self) {
+        if let Some(group) = self.0 {
+            let _ = kill_process_group(group, Signal::KILL);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+    use std::io::{BufRead, BufReader, read_to_string};
+
+    use super::*;
+
+    async fn shell(script: &str) -> Result<String, HookError> {
+        let words = ["/bin/sh", "-c", script].map(str::to_owned).to_vec();
+        Processes.run(HookCall { words, variables: Vec::new(), limit: Duration::from_secs(60), has_output: true }).await
+    }
+
+    #[tokio::test]
+    async fn output_is_limited_and_a_background_process_does_not_delay_the_result() {
+        assert_eq!(shell("echo 7; sleep 3 &").await.unwrap(), "7\n");
+        assert_eq!(shell("yes | head -c 5000000").await.unwrap().len(), MAX_OUTPUT_BYTES);
+        let failed = HookError::Failed { code: Some(3), text: "exit status: 3: no route".to_owned() };
+        assert_eq!(shell("echo first >&2; echo no route >&2; exit 3").await, Err(failed));
+        assert!(matches!(shell("no-such-program").await, Err(HookError::CannotRun(_))));
+    }
+
+    #[tokio::test]
+    async fn a_command_that_hangs_is_killed_with_its_children() {
+        let folder = tempfile::tempdir().unwrap();
+        let pipe = folder.path().join("pipe");
+        assert!(std::process::Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+        let script = format!("exec >{}; echo running; (sleep 5; echo too late) & wait", pipe.display());
+
+        let started = tokio::task::spawn_blocking(move || {
+            let mut output = BufReader::new(File::open(pipe).unwrap());
+            output.read_line(&mut String::new()).unwrap();
+            output
+        });
+        // Like after a timeout, the command is dropped.
+        let output = tokio::select! {
+            result = shell(&script) => panic!("{result:?}"),
+            output = started => output,
+        };
+        assert_eq!(read_to_string(output.unwrap()).unwrap(), "");
+    }
+}

@@ -1,0 +1,28 @@
+//! A sample of each droplet every second, with its programs.
+//!
+//! A [`LiveSource`] reads one droplet. `remote` does that over SSH with `assets/probe.sh`, whose counters `parse` turns into a
+//! `sample`. The `sampler` reads many droplets, and `timeline` keeps their last 15 minutes. `programs`, `peers` and `anomaly` compare them.
+//! `periods` sums them up for the fast path, and `stored` is their form in a recording.
+
+mod anomaly;
+mod parse;
+mod peers;
+mod periods;
+mod programs;
+mod remote;
+mod sample;
+mod sampler;
+mod stored;
+mod timeline;
+
+pub(crate) use anomaly::{Anomaly, find_anomalies};
+pub(crate) use periods::LoadWatch;
+pub(crate) use programs::{ProgramTotal, sum_programs};
+pub(crate) use remote::{ProbeFailure, try_probe};
+pub use sample::{Disk, Gauge, LiveSample, ProgramUsage, Scan};
+pub(crate) use sample::{SCAN_INTERVAL_S, format_bytes};
+pub use sampler::{LiveBatch, LiveSink, LiveSource, LiveUpdate, Sampler};
+pub use stored::StoredSample;
+pub(crate) use timeline::{KEPT_S, Silence, Timeline, Track};
+
+pub use crate::io::ssh::streams::MAX_STREAMS;

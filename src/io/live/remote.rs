@@ -1,0 +1,98 @@
+//! Runs the probe on a droplet over SSH, and connects again if that fails.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tokio::time::timeout;
+
+use super::parse::ProbeParser;
+use super::{LiveSink, LiveSource};
+use crate::io::ssh::{ConfiguredHooks, Reconnect, RemoteProcess, Ssh, SshError, join_for_any_shell};
+use crate::model::cluster::Droplet;
+
+const PROBE: &str = include_str!("../../../assets/probe.sh");
+/// An overloaded droplet responds late, and another login would only add to its load.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_RESPONSE_BYTES: usize = 16 * 1024;
+const MAX_RESPONSES_WITHOUT_SAMPLE: usize = 3;
+
+impl LiveSource for Ssh {
+    fn sample(&self, droplet: Droplet, sink: LiveSink) -> BoxFuture<'static, ()> {
+        let ssh = self.clone();
+        Box::pin(keep_sampling(move || ssh.clone(), droplet, sink))
+    }
+}
+
+/// Each connection has the settings of its moment.
+impl LiveSource for Arc<ConfiguredHooks> {
+    fn sample(&self, droplet: Droplet, sink: LiveSink) -> BoxFuture<'static, ()> {
+        let hooks = Arc::clone(self);
+        Box::pin(keep_sampling(move || hooks.ssh(), droplet, sink))
+    }
+}
+
+async fn keep_sampling(settings: impl Fn() -> Ssh, droplet: Droplet, mut sink: LiveSink) {
+    let mut reconnect = Reconnect::default();
+    loop {
+        let Err(error) = connect(&settings(), &droplet, &mut sink).await;
+        sink.fail(error);
+        reconnect.wait().await;
+    }
+}
+
+/// Why a droplet delivers no values.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ProbeFailure {
+    #[error(transparent)]
+    Login(SshError),
+    #[error(transparent)]
+    Response(SshError),
+}
+
+/// Asks the probe once.
+pub(crate) async fn try_probe(ssh: &Ssh, droplet: &Droplet) -> Result<(), ProbeFailure> {
+    let mut probe = start(ssh, droplet).await.map_err(ProbeFailure::Login)?;
+    let response = timeout(RESPONSE_TIMEOUT, request(&mut probe, &mut ProbeParser::default(), 0)).await;
+    response.unwrap_or(Err(SshError::NoResponse(RESPONSE_TIMEOUT))).map_err(ProbeFailure::Response)
+}
+
+async fn start(ssh: &Ssh, droplet: &Droplet) -> Result<RemoteProcess, SshError> {
+    let script: Vec<&str> = PROBE.lines().map(str::trim).filter(|line| !line.starts_with('#')).collect();
+    // `assets/dispatch.sh` recognises the request by its comment, and runs the probe that is installed.
+    let command = format!("# dropscale-probe\nexec {}", join_for_any_shell(&["sh", "-c", &script.join("\n")]));
+    ssh.start_stream(droplet, &command).await
+}
+
+/// Reports samples until the connection fails. Only one request is pending at a time.
+async fn connect(ssh: &Ssh, droplet: &Droplet, sink: &mut LiveSink) -> Result<Infallible, SshError> {
+    let (mut probe, mut parser) = (start(ssh, droplet).await?, ProbeParser::default());
+    let mut useless = 0;
+    while useless < MAX_RESPONSES_WITHOUT_SAMPLE {
+        let second = sink.next_second().await;
+        let response = timeout(RESPONSE_TIMEOUT, request(&mut probe, &mut parser, second)).await;
+        response.map_err(|_| SshError::NoResponse(RESPONSE_TIMEOUT))??;
+        useless += 1;
+        if let Some(sample) = parser.finish(sink.second()) {
+            useless = 0;
+            sink.send(sample);
+        }
+    }
+    Err(SshError::Connection("cannot read /proc there".to_owned()))
+}
+
+async fn request(probe: &mut RemoteProcess, parser: &mut ProbeParser, second: i64) -> Result<(), SshError> {
+    probe.send(&parser.request(second)).await;
+    parser.message = None;
+    let mut room = MAX_RESPONSE_BYTES;
+    while let Some(line) = probe.output.next_part(room).await {
+        room = room
+            .checked_sub(line.len() + 1)
+            .ok_or_else(|| SshError::Connection("the response is too long".to_owned()))?;
+        if parser.read(&line) {
+            return Ok(());
+        }
+    }
+    Err(SshError::Connection(parser.message.take().unwrap_or_else(|| "connection lost".to_owned())))
+}

@@ -1,0 +1,153 @@
+//! Reads many droplets in the same seconds, and returns their samples together. So the screen changes once a second.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
+
+use super::LiveSample;
+use crate::io::cloud::Clock;
+use crate::io::ssh::{SshError, Streams};
+use crate::model::cluster::{Droplet, DropletId, Member, Outliers};
+use crate::util::sort::Sort;
+
+/// Later responses are part of the next batch.
+const RESPONSE_TIME: Duration = Duration::from_millis(300);
+
+type SourceReport = (DropletId, Result<LiveSample, SshError>);
+
+/// Access to the live samples of droplets.
+pub trait LiveSource: Send + Sync {
+    /// Reports a sample of a droplet for each second, until it is dropped.
+    fn sample(&self, droplet: Droplet, sink: LiveSink) -> BoxFuture<'static, ()>;
+}
+
+/// Sets the pace of one droplet, and receives its samples.
+pub struct LiveSink {
+    id: DropletId,
+    seconds: watch::Receiver<i64>,
+    reports: mpsc::UnboundedSender<SourceReport>,
+}
+
+impl LiveSink {
+    pub(crate) fn second(&self) -> i64 {
+        *self.seconds.borrow()
+    }
+
+    /// Waits for the start of the next second, and returns it.
+    pub(crate) async fn next_second(&mut self) -> i64 {
+        self.seconds.mark_unchanged();
+        if self.seconds.changed().await.is_ok() { self.second() } else { pending().await }
+    }
+
+    pub(crate) fn send(&self, sample: LiveSample) {
+        let _ = self.reports.send((self.id, Ok(sample)));
+    }
+
+    pub(crate) fn fail(&self, error: SshError) {
+        let _ = self.reports.send((self.id, Err(error)));
+    }
+}
+
+/// The news of one second.
+#[derive(Debug, Clone)]
+pub struct LiveBatch {
+    pub second: i64,
+    /// One for each droplet that is being read.
+    pub updates: Vec<LiveUpdate>,
+}
+
+/// The news of one droplet.
+#[derive(Debug, Clone)]
+pub struct LiveUpdate {
+    pub member: Arc<Member>,
+    pub samples: Vec<LiveSample>,
+    /// The last failure, until there is another sample.
+    pub error: Option<SshError>,
+}
+
+/// Reads many droplets, until it is dropped.
+pub struct Sampler {
+    source: Arc<dyn LiveSource>,
+    clock: Arc<dyn Clock>,
+    streams: Streams,
+    updates: BTreeMap<DropletId, LiveUpdate>,
+    seconds: watch::Sender<i64>,
+    sender: mpsc::UnboundedSender<SourceReport>,
+    reports: mpsc::UnboundedReceiver<SourceReport>,
+    ticks: Interval,
+    /// The end of the wait for this second's responses.
+    deadline: Option<Instant>,
+}
+
+impl Sampler {
+    /// Starts without any droplet.
+    pub fn new(source: Arc<dyn LiveSource>, clock: Arc<dyn Clock>) -> Self {
+        let (sender, reports) = mpsc::unbounded_channel();
+        let mut ticks = interval(Duration::from_secs(1));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let seconds = watch::Sender::new(clock.now().as_second() - 1);
+        Self {
+            source,
+            clock,
+            streams: Streams::default(),
+            updates: BTreeMap::new(),
+            seconds,
+            sender,
+            reports,
+            ticks,
+            deadline: None,
+        }
+    }
+
+    /// Reads these droplets from now on. If there are too many, `urgent` ones come first, then the sick, and then those that are connected.
+    pub fn set_members<'a>(
+        &mut self,
+        members: impl IntoIterator<Item = &'a Member>,
+        urgent: &[DropletId],
+        outliers: &Outliers,
+    ) {
+        let mut members: Vec<&Member> = members.into_iter().collect();
+        members.stable_sort_by_key(|member| {
+            let id = member.droplet.id;
+            let urgency = urgent.iter().position(|other| *other == id).unwrap_or(usize::MAX);
+            (urgency, outliers.rank(member), !self.streams.contains(id))
+        });
+        self.streams.set(members.iter().map(|member| &member.droplet), |droplet, _| {
+            let sink = LiveSink { id: droplet.id, seconds: self.seconds.subscribe(), reports: self.sender.clone() };
+            self.source.sample(droplet.clone(), sink)
+        });
+        let mut previous = std::mem::take(&mut self.updates);
+        for member in members.into_iter().filter(|member| self.streams.contains(member.droplet.id)) {
+            let error = previous.remove(&member.droplet.id).and_then(|update| update.error);
+            self.updates
+                .insert(member.droplet.id, LiveUpdate { member: Arc::new(member.clone()), samples: Vec::new(), error });
+        }
+    }
+
+    /// Returns the next second. A call that is cancelled loses nothing.
+    pub async fn next(&mut self) -> LiveBatch {
+        if self.deadline.is_none() {
+            self.ticks.tick().await;
+            // Counting avoids gaps from jitter. The clock takes over after the process was suspended.
+            self.seconds.send_modify(|second| *second = (*second + 1).max(self.clock.now().as_second() - 1));
+        }
+        sleep_until(*self.deadline.get_or_insert(Instant::now() + RESPONSE_TIME)).await;
+        self.deadline = None;
+        while let Ok((id, report)) = self.reports.try_recv() {
+            let Some(update) = self.updates.get_mut(&id) else { continue };
+            update.error = report.as_ref().err().cloned();
+            if let Ok(mut sample) = report {
+                sample.is_serving = update.member.serves();
+                update.samples.push(sample);
+            }
+        }
+        let take =
+            |update: &mut LiveUpdate| LiveUpdate { samples: std::mem::take(&mut update.samples), ..update.clone() };
+        LiveBatch { second: *self.seconds.borrow(), updates: self.updates.values_mut().map(take).collect() }
+    }
+}

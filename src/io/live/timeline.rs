@@ -1,0 +1,192 @@
+//! The last 15 minutes of a cluster, and the second of them that is shown.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Gauge, LiveBatch, LiveSample, LiveUpdate};
+use crate::io::ssh::{MAX_STREAMS, SshError, check_running};
+use crate::model::cluster::{Droplet, DropletId, Member};
+
+pub const KEPT_S: i64 = 15 * 60;
+/// A sample counts as current for this long, because responses can be late.
+const CURRENT_S: i64 = 3;
+
+/// The samples of one droplet, the oldest first.
+#[derive(Debug, Clone)]
+pub struct Track {
+    /// The droplet as it was last seen.
+    pub member: Arc<Member>,
+    samples: VecDeque<LiveSample>,
+    /// The seconds in which a process was killed for lack of memory. They are rare, and searched every second.
+    oom_kills: Vec<i64>,
+    error: Option<SshError>,
+    /// The first and the last second since it was last chosen to be read.
+    read: (i64, i64),
+}
+
+impl Track {
+    /// Returns the samples of this many seconds up to `end`, the newest first.
+    pub fn before(&self, end: i64, seconds: i64) -> impl Iterator<Item = &LiveSample> + Clone {
+        self.samples.range(..self.count_until(end)).rev().take_while(move |sample| sample.second > end - seconds)
+    }
+
+    /// Returns the number of samples up to this second.
+    fn count_until(&self, end: i64) -> usize {
+        // Each second has one sample at most, so the search ends at once unless some are missing.
+        let later = self.samples.back().map_or(0, |last| usize::try_from(last.second - end).unwrap_or(0));
+        let least = self.samples.len().saturating_sub(later);
+        let is_exact = self.samples.get(least).is_none_or(|next| next.second > end);
+        if is_exact { least } else { self.samples.partition_point(|sample| sample.second <= end) }
+    }
+
+    /// Returns the last second up to `end` in which a process was killed for lack of memory.
+    pub(super) fn last_oom_kill(&self, end: i64) -> Option<i64> {
+        self.oom_kills.iter().rev().copied().find(|second| *second <= end)
+    }
+
+    fn push(&mut self, sample: LiveSample) {
+        if self.samples.back().is_none_or(|last| last.second < sample.second) {
+            self.oom_kills.extend((sample.get(Gauge::OomKills) > Some(0.0)).then_some(sample.second));
+            self.samples.push_back(sample);
+        }
+    }
+
+    fn forget_before(&mut self, second: i64) {
+        while self.samples.front().is_some_and(|first| first.second < second) {
+            self.samples.pop_front();
+        }
+        self.oom_kills.retain(|kill| *kill >= second);
+    }
+
+    /// Returns a value of exactly this second.
+    pub fn value(&self, gauge: Gauge, second: i64) -> Option<f64> {
+        self.before(second, 1).next()?.get(gauge)
+    }
+
+    pub(super) fn at(&self, second: i64) -> Option<&LiveSample> {
+        self.before(second, CURRENT_S).next()
+    }
+}
+
+/// Why a droplet has no sample.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Silence {
+    #[error("connecting")]
+    Connecting,
+    #[error("not read: {MAX_STREAMS} droplets at most")]
+    LeftOut,
+    #[error("no sample of this moment")]
+    Gap,
+    #[error(transparent)]
+    Failed(#[from] SshError),
+}
+
+/// The samples of a cluster.
+#[derive(Debug, Clone, Default)]
+pub struct Timeline {
+    pub tracks: BTreeMap<DropletId, Track>,
+    /// The second that is shown.
+    pub second: i64,
+    newest: i64,
+    is_full: bool,
+}
+
+impl Timeline {
+    /// Adds a second, and shows it.
+    pub fn add(&mut self, LiveBatch { second, updates }: LiveBatch) {
+        self.is_full = updates.len() >= MAX_STREAMS;
+        for LiveUpdate { member, samples, error } in updates {
+            let track = self.tracks.entry(member.droplet.id).or_insert_with(|| Track {
+                member: Arc::clone(&member),
+                samples: VecDeque::new(),
+                oom_kills: Vec::new(),
+                error: None,
+                read: (second, second),
+            });
+            let since = if track.read.1 == self.newest { track.read.0 } else { second };
+            (track.member, track.error, track.read) = (member, error, (since, second));
+            for sample in samples {
+                track.push(sample);
+            }
+        }
+        (self.second, self.newest) = (second, second);
+        self.tracks.retain(|_, track| {
+            track.forget_before(second - KEPT_S);
+            track.read.1 == second || !track.samples.is_empty()
+        });
+    }
+
+    /// Shows this second, or the nearest one that has samples.
+    pub fn show(&mut self, second: i64) {
+        let oldest = self.tracks.values().filter_map(|track| Some(track.samples.front()?.second)).min();
+        self.second = second.max(oldest.unwrap_or(self.newest)).min(self.newest);
+    }
+
+    pub fn newest(&self) -> i64 {
+        self.newest
+    }
+
+    /// Returns true if newer samples than the shown ones exist.
+    pub fn is_past(&self) -> bool {
+        self.second < self.newest
+    }
+
+    /// Returns the sample of a droplet, or why it has none.
+    pub fn sample(&self, droplet: &Droplet) -> Result<&LiveSample, Silence> {
+        let track = self.tracks.get(&droplet.id);
+        if let Some(sample) = track.and_then(|track| track.at(self.second)) {
+            return Ok(sample);
+        }
+        if self.is_past() {
+            return Err(Silence::Gap);
+        }
+        check_running(droplet)?;
+        let unread = if self.is_full { Silence::LeftOut } else { Silence::Connecting };
+        let track = track.filter(|track| track.read.1 == self.newest).ok_or(unread)?;
+        let last = track.samples.back().filter(|last| last.second >= track.read.0);
+        let late = last.map(|last| SshError::NoResponse(Duration::from_secs(self.newest.abs_diff(last.second))));
+        Err(track.error.clone().or(late).map_or(Silence::Connecting, Silence::Failed))
+    }
+
+    /// Returns the values of the serving droplets in a second.
+    pub fn serving(&self, gauge: Gauge, second: i64) -> impl Iterator<Item = f64> {
+        self.tracks.values().filter_map(move |track| track.at(second).filter(|sample| sample.is_serving)?.get(gauge))
+    }
+
+    /// Returns the highest value in each column of a chart that ends with the shown second. Columns are aligned to the clock, so
+    /// that they keep their height while the chart moves.
+    pub fn peaks(&self, count: u16, column_s: i64, value: impl Fn(i64) -> Option<f64>) -> Vec<Option<f64>> {
+        let last = self.second.div_euclid(column_s);
+        let peak = |column: i64| {
+            let seconds = (column * column_s).max(self.newest - KEPT_S)..((column + 1) * column_s).min(self.second + 1);
+            seconds.filter_map(&value).reduce(f64::max)
+        };
+        (last + 1 - i64::from(count)..=last).map(peak).collect()
+    }
+
+    /// Returns the droplets that have a sample.
+    pub fn samples(&self) -> impl Iterator<Item = (&Track, &LiveSample)> {
+        self.tracks.values().filter_map(|track| Some((track, track.at(self.second)?)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::model::cluster::Role;
+
+    proptest! {
+        #[test]
+        fn samples_are_found_across_gaps(seconds in prop::collection::btree_set(0_i64..40, 0..40), end in -2_i64..44) {
+            let member = Arc::new(Member::new(Droplet::example(1, "web001"), Role::Clone, true));
+            let samples = seconds.iter().map(|second| LiveSample::new(*second, 1.0, None, Arc::default())).collect();
+            let mut timeline = Timeline::default();
+            timeline.add(LiveBatch { second: 40, updates: vec![LiveUpdate { member, samples, error: None }] });
+            let found = timeline.tracks[&DropletId(1)].before(end, 10).map(|sample| sample.second);
+            prop_assert!(found.eq(seconds.range(end - 9..=end).rev().copied()));
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Reads the logs of many droplets as one.
+//!
+//! A [`LogReader`] reads one droplet. `remote` does that over SSH: it runs a `script`, and `stream` limits what that writes. `parse`,
+//! `time` and `severity` turn the output into lines, with the tables in `formats`.
+//! The [`Collector`] has a reader for each droplet, and `merge` puts their lines in
+//! order. A `notice` explains every line that is missing.
+
+mod collector;
+mod formats;
+mod last_lines;
+mod merge;
+mod notice;
+mod parse;
+mod remote;
+mod script;
+mod severity;
+mod stream;
+mod time;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+pub use collector::{Collector, LogBatch};
+use futures::future::BoxFuture;
+use jiff::Timestamp;
+pub(crate) use last_lines::{LastLines, read_last_lines};
+pub use notice::LogNotice;
+pub use severity::Severity;
+use tokio::sync::mpsc;
+
+use crate::model::cluster::{Droplet, DropletId, LogSource};
+use crate::util::text::escape;
+
+/// The most droplets that are read at once.
+pub const MAX_DROPLETS: usize = crate::io::ssh::MAX_STREAMS;
+
+/// The most new lines of one droplet in a second.
+pub const MAX_LINES_PER_SECOND: usize = 1000;
+
+/// The lines to read.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LogQuery {
+    /// Where they are.
+    pub source: LogSource,
+    /// The time of the oldest one.
+    pub since: Timestamp,
+    /// Where they end.
+    pub end: LogEnd,
+    /// A text in lower case that they contain. Empty for all lines.
+    pub grep: String,
+    /// The most lines from the past. The newest ones are kept.
+    pub max_past_lines: usize,
+}
+
+impl LogQuery {
+    /// Leaves out the lines up to this time, which were read already.
+    fn continue_after(&mut self, at: Timestamp) {
+        self.since = self.since.max(at.checked_add(Duration::from_nanos(1)).unwrap_or(at));
+    }
+}
+
+/// The end of the lines to read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogEnd {
+    /// A time in the past.
+    At(Timestamp),
+    /// The last line that exists.
+    Now,
+    /// New lines are followed.
+    Never,
+}
+
+/// The droplet that a line comes from.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogOrigin {
+    /// Its name, safe to print.
+    pub name: String,
+    pub id: DropletId,
+}
+
+impl LogOrigin {
+    /// Returns the origin of this droplet's lines.
+    pub fn new(droplet: &Droplet) -> Arc<Self> {
+        Arc::new(Self { name: escape(&droplet.name).into_owned(), id: droplet.id })
+    }
+}
+
+/// A line of a log. Control characters in it are escaped.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LogLine {
+    /// Its time stamp, or else the time of its arrival.
+    pub at: Timestamp,
+    /// The droplet.
+    pub origin: Arc<LogOrigin>,
+    /// The program or file, if known.
+    pub source: String,
+    /// Whether it reports a problem.
+    pub severity: Severity,
+    pub text: String,
+}
+
+/// What a reader reports about its droplet.
+#[derive(Debug, PartialEq, Eq)]
+pub enum LogReport {
+    /// The lines that existed at the time of the connection, the oldest first.
+    Past(Vec<LogLine>),
+    Line(LogLine),
+    /// Anything else.
+    Notice(LogNotice),
+}
+
+/// Receives the reports about one droplet.
+#[derive(Debug, Clone)]
+pub struct LogSink {
+    /// The droplet.
+    pub origin: Arc<LogOrigin>,
+    reports: mpsc::Sender<(Arc<LogOrigin>, LogReport)>,
+}
+
+impl LogSink {
+    /// Sends a report. Waits while too many are unread, for example because the terminal is frozen.
+    pub async fn send(&self, report: LogReport) {
+        // Without a receiver, this reader is about to be stopped.
+        let _ = self.reports.send((Arc::clone(&self.origin), report)).await;
+    }
+
+    pub async fn notify(&self, notice: LogNotice) {
+        self.send(LogReport::Notice(notice)).await;
+    }
+}
+
+/// Access to the logs of droplets.
+pub trait LogReader: Send + Sync {
+    /// Reports the lines of a droplet until the end of the query.
+    fn read(&self, droplet: Droplet, query: LogQuery, sink: LogSink) -> BoxFuture<'static, ()>;
+}

@@ -1,0 +1,55 @@
+//! What users need to know besides the lines, above all why some are missing.
+
+use std::fmt;
+
+use super::MAX_LINES_PER_SECOND;
+use crate::io::ssh::SshError;
+use crate::model::cluster::plural;
+
+/// A message about the log of one droplet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LogNotice {
+    /// The log is being read. This clears the droplet's other notices.
+    Connected,
+    /// The droplet cannot be reached.
+    Unreachable(SshError),
+    /// The user only sees their own part of the journal.
+    JournalDenied,
+    /// A message of the program that reads the log.
+    Message(String),
+    /// That program has ended with this exit code.
+    Exited(i32),
+    /// The past has more than this many lines.
+    Truncated(usize),
+    /// This many lines came too quickly.
+    Skipped(usize),
+    /// The droplet has left the cluster.
+    Removed,
+}
+
+impl LogNotice {
+    /// Returns true if the log could not be read.
+    pub fn is_failure(&self) -> bool {
+        matches!(self, Self::Unreachable(_) | Self::JournalDenied | Self::Exited(1..))
+    }
+}
+
+impl fmt::Display for LogNotice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Connected => f.write_str("connected"),
+            Self::Unreachable(error) => error.fmt(f),
+            Self::JournalDenied => {
+                f.write_str("cannot read the system's journal. Add the SSH user to the group systemd-journal")
+            }
+            Self::Message(text) => f.write_str(text),
+            Self::Exited(0) => f.write_str("the log command has finished"),
+            Self::Exited(code) => write!(f, "cannot read the log (exit code {code})"),
+            Self::Truncated(lines) => write!(f, "only the last {} of the period were read", plural(*lines, "line")),
+            Self::Skipped(lines) => {
+                write!(f, "skipped {} above {MAX_LINES_PER_SECOND} a second", plural(*lines, "line"))
+            }
+            Self::Removed => f.write_str("removed, so its logs are gone"),
+        }
+    }
+}

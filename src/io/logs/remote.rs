@@ -1,0 +1,55 @@
+//! Reads a droplet's log over SSH, and connects again if that fails.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use tokio::time::timeout;
+
+use super::parse::LineParser;
+use super::stream::{LogStream, PAST_TIMEOUT, StreamEnd};
+use super::{LogEnd, LogNotice, LogQuery, LogReader, LogSink, script};
+use crate::io::ssh::{Reconnect, Ssh, SshError};
+use crate::model::cluster::{Droplet, owning_cluster};
+
+impl LogReader for Ssh {
+    fn read(&self, droplet: Droplet, query: LogQuery, sink: LogSink) -> BoxFuture<'static, ()> {
+        Box::pin(read_with_retries(self.clone(), droplet, query, sink))
+    }
+}
+
+async fn read_with_retries(ssh: Ssh, droplet: Droplet, mut query: LogQuery, sink: LogSink) {
+    if droplet.tags.iter().any(|tag| owning_cluster(tag).is_some()) {
+        // Earlier lines came with its snapshot.
+        query.since = query.since.max(droplet.created_at);
+    }
+    let mut reconnect = Reconnect::default();
+    loop {
+        let end = read(&ssh, &droplet, &mut query, &sink).await.map_or_else(LogNotice::Unreachable, LogNotice::Exited);
+        let follows = query.end == LogEnd::Never;
+        if follows || end.is_failure() {
+            sink.notify(end.clone()).await;
+        }
+        if !follows || !end.is_failure() {
+            return;
+        }
+        reconnect.wait().await;
+    }
+}
+
+/// Connects once, and returns the exit code of the script. Afterwards, the query starts after the last line.
+async fn read(ssh: &Ssh, droplet: &Droplet, query: &mut LogQuery, sink: &LogSink) -> Result<i32, SshError> {
+    let mut process = ssh.start_stream(droplet, &script::command(query)).await?;
+    let first_line = timeout(PAST_TIMEOUT, process.output.next()).await.ok().flatten();
+    let parser = first_line.and_then(|line| LineParser::new(query.source.clone(), Arc::clone(&sink.origin), &line));
+    let parser = parser.ok_or_else(|| SshError::Connection("cannot run `sh` and `date` there".to_owned()))?;
+    sink.notify(LogNotice::Connected).await;
+    let mut stream = LogStream { output: &mut process.output, parser, query, sink, newest: None };
+    let end = stream.read().await;
+    if let Some(newest) = stream.newest {
+        query.continue_after(newest);
+    }
+    match end {
+        StreamEnd::Closed => process.finish(PAST_TIMEOUT).await.exit,
+        StreamEnd::Open => Ok(0),
+    }
+}

@@ -1,0 +1,122 @@
+//! The shell script that prints a droplet's log. Its first line is the droplet's time.
+
+use shell_words::{join, quote};
+
+use super::{LogEnd, LogQuery};
+use crate::io::ssh::join_for_any_shell;
+use crate::model::cluster::LogSource;
+
+/// The line that says that the system's journal is not readable. `journalctl` succeeds anyway.
+pub const JOURNAL_DENIED: &str = "dropscale-journal-denied";
+
+/// Starts a line of the script itself: a word and its value.
+pub const MARK: &str = "dropscale-says ";
+
+const COMPRESSED: &str = "*.gz|*.bz2|*.xz|*.zst|*.lz4|*.zip";
+
+/// The most lines of a droplet that are searched for a text or a moment.
+const MAX_SEARCHED_LINES: usize = 100_000;
+
+/// Ends the script and its children when its input closes. Without a terminal, `sshd` would let them run forever.
+const END_WITH_INPUT: &str = "exec 3<&0 </dev/null 2>&1; (cat <&3; kill -TERM -$$) >/dev/null 2>&1 &";
+
+/// Returns the command for the user's shell, which may be any shell.
+pub fn command(query: &LogQuery) -> String {
+    // One extra line shows whether the limit was exceeded.
+    let lines = past_lines_to_read(query) + 1;
+    let body = match &query.source {
+        LogSource::Journal(units) => journal(units, query, lines),
+        LogSource::Files(paths) => files(paths, query, lines),
+        LogSource::Command(command) => format!("DROPSCALE_SINCE={} sh -c {}", query.since.as_second(), quote(command)),
+    };
+    format!("exec {}", join_for_any_shell(&["sh", "-c", &format!("{END_WITH_INPUT} date '+%s %z %N'; {body}")]))
+}
+
+/// How many last lines are read of a failed clone, and the line between the two parts. `assets/dispatch.sh` has the same.
+pub const CLOUD_INIT_LINES: usize = 20;
+pub const LAST_LINES: usize = 100;
+pub const LOG_FOLLOWS: &str = "dropscale-log-follows";
+
+/// Returns the command for the end of cloud-init's output and of the log. The dispatcher recognises it by its comment.
+pub fn last_lines(source: &LogSource) -> String {
+    let log = match source {
+        LogSource::Journal(units) => {
+            format!(
+                "journalctl -q --no-pager -o short-iso -n {LAST_LINES} {}",
+                join(units.iter().map(|unit| format!("--unit={unit}")))
+            )
+        }
+        // The newest file comes last, so that its lines are the ones that are kept.
+        LogSource::Files(paths) => format!(
+            r#"ls -dtr -- {} | while IFS= read -r f; do case $f in {COMPRESSED}) ;; *) tail -n {LAST_LINES} -- "$f"; echo;; esac; done"#,
+            paths.iter().map(|path| quote_pattern(path)).collect::<Vec<_>>().join(" ")
+        ),
+        LogSource::Command(command) => format!("DROPSCALE_SINCE=$(($(date +%s) - 600)) sh -c {}", quote(command)),
+    };
+    let start =
+        format!("tail -n {CLOUD_INIT_LINES} /var/log/cloud-init-output.log 2>/dev/null; echo; echo {LOG_FOLLOWS}");
+    format!(
+        "# dropscale-last-words\nexec {}",
+        join_for_any_shell(&["sh", "-c", &format!("{END_WITH_INPUT} {start}; {log}")])
+    )
+}
+
+/// Returns how many of the last lines the droplet sends.
+pub fn past_lines_to_read(query: &LogQuery) -> usize {
+    match (&query.source, query.end) {
+        (LogSource::Files(_), LogEnd::At(_)) => MAX_SEARCHED_LINES,
+        _ if query.grep.is_empty() => query.max_past_lines,
+        _ => MAX_SEARCHED_LINES,
+    }
+}
+
+/// First prints the end of each file and when it was changed, which together show the time zone of its program.
+fn files(paths: &[String], query: &LogQuery, lines: usize) -> String {
+    let patterns = paths.iter().map(|path| quote_pattern(path)).collect::<Vec<_>>().join(" ");
+    let start = format!(
+        r#"for f in {patterns}; do
+             case $f in {COMPRESSED}) printf '{MARK}compressed %s\n' "$f"; continue;; esac;
+             set -- "$@" "$f";
+             [ -f "$f" ] && [ -r "$f" ] || continue;
+             echo {MARK}sample starts; tail -n 100 -- "$f"; printf '\n{MARK}changed %s %s\n' "$(date -r "$f" +%s)" "$f";
+           done;
+           [ $# -gt 0 ] || exit 1;
+           tail -v -n {lines}"#
+    );
+    // A new file whose name starts with a known one is its rotated copy.
+    let follow = format!(
+        r#"-F -- "$@" & main=$!;
+           while sleep 1 && kill -0 $main 2>/dev/null; do for f in {patterns}; do
+             for known do case $f in "$known"*|{COMPRESSED}) continue 2;; esac; done;
+             set -- "$f" "$@";
+             tail -n {lines} -F -- "$f" | while IFS= read -r line; do printf '{MARK}line %s\t%s\n' "$f" "$line"; done &
+           done; done;
+           wait $main"#
+    );
+    format!("{start} {}", if query.end == LogEnd::Never { &follow } else { r#"-- "$@""# })
+}
+
+/// The past is read backwards, because versions of `journalctl` disagree on what `--lines` means together with `--since`.
+fn journal(units: &[String], query: &LogQuery, lines: usize) -> String {
+    let units = join(units.iter().map(|unit| format!("--unit={unit}")));
+    let read = format!("journalctl -q --all -o json --output-fields=MESSAGE,PRIORITY,SYSLOG_IDENTIFIER {units}");
+    let (until, follow) = match query.end {
+        LogEnd::At(at) => ((at.as_second() + 1).to_string(), String::new()),
+        LogEnd::Now => ("$(($(date +%s) + 1))".to_owned(), String::new()),
+        LogEnd::Never => ("$(date +%s)".to_owned(), format!("{read} -f --no-tail --since @$until")),
+    };
+    let since = query.since.as_second().max(0);
+    format!(
+        "journalctl --version >/dev/null || exit; \
+         [ -n \"$(journalctl -q --system -n 1 2>/dev/null)\" ] || echo {JOURNAL_DENIED}; \
+         until={until}; \
+         [ {since} -gt $until ] || {{ {read} -r --since @{since} --until @$until || echo {MARK}exit $?; }} \
+         | head -n {lines} | tac; {follow}"
+    )
+}
+
+/// Quotes a path, except for `*` and a leading `~/`.
+fn quote_pattern(path: &str) -> String {
+    let (home, rest) = path.strip_prefix("~/").map_or(("", path), |rest| ("~/", rest));
+    home.to_owned() + &rest.split('*').map(quote).collect::<Vec<_>>().join("*")
+}

@@ -1,0 +1,230 @@
+//! Reads the output of one connection: first the past, limited to a number of lines, and then new lines, limited to a rate.
+
+use std::mem;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use tokio::time::{Instant, timeout_at};
+
+use super::parse::{FILE_HEADING, LineParser};
+use super::script::past_lines_to_read;
+use super::{LogEnd, LogLine, LogNotice, LogQuery, LogReport, LogSink, MAX_LINES_PER_SECOND};
+use crate::io::ssh::{LineReader, SshError};
+use crate::model::cluster::LogSource;
+use crate::util::sort::Sort;
+use crate::util::text::contains_ignoring_case;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The longest time for reading the past.
+pub const PAST_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long an endless output may take to start.
+const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Why no more is read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StreamEnd {
+    /// The output has ended.
+    Closed,
+    /// It continues, but not with lines that were requested.
+    Open,
+}
+
+/// The output of one connection.
+pub struct LogStream<'a> {
+    pub output: &'a mut LineReader,
+    pub parser: LineParser,
+    pub query: &'a LogQuery,
+    pub sink: &'a LogSink,
+    /// The time of the newest line that was read.
+    pub newest: Option<Timestamp>,
+}
+
+impl LogStream<'_> {
+    /// Reports the requested lines.
+    pub async fn read(&mut self) -> StreamEnd {
+        match self.read_past().await {
+            StreamEnd::Open if self.query.end == LogEnd::Never => self.follow().await,
+            end => end,
+        }
+    }
+
+    /// An endless output does not say where its past ends. Returns how long old lines may pause in it.
+    fn longest_pause(&self) -> Option<Duration> {
+        match (self.query.end, &self.query.source) {
+            (LogEnd::Never, _) => Some(SECOND / 2),
+            (_, LogSource::Command(_)) => Some(SECOND * 2),
+            _ => None,
+        }
+    }
+
+    async fn read_past(&mut self) -> StreamEnd {
+        let (limit, pause) = (Instant::now() + PAST_TIMEOUT, self.longest_pause());
+        let mut deadline = pause.map_or(limit, |_| Instant::now() + FIRST_LINE_TIMEOUT);
+        let (mut past, mut is_first) = (PastLines::default(), true);
+        let end = loop {
+            let text = match self.next_before(deadline).await {
+                Ok(text) => text,
+                Err(end) => break end,
+            };
+            for line in self.parse(&text).await {
+                let is_old = mem::take(&mut is_first) || line.at.as_second() < self.parser.connected_at.as_second();
+                if let Some(pause) = pause.filter(|_| is_old) {
+                    deadline = limit.min(Instant::now() + pause);
+                }
+                past.add(line, self.query);
+            }
+        };
+        if end == StreamEnd::Open && deadline == limit && self.query.end != LogEnd::Never {
+            self.sink.notify(LogNotice::Unreachable(SshError::NoResponse(PAST_TIMEOUT))).await;
+        }
+        past.report(self.query, self.sink).await;
+        end
+    }
+
+    async fn follow(&mut self) -> StreamEnd {
+        while self.follow_for_a_second().await == StreamEnd::Open {}
+        StreamEnd::Closed
+    }
+
+    async fn follow_for_a_second(&mut self) -> StreamEnd {
+        let (deadline, grep, mut count) = (Instant::now() + SECOND, &self.query.grep, 0);
+        let end = loop {
+            let text = match self.next_before(deadline).await {
+                Ok(text) => text,
+                Err(end) => break end,
+            };
+            // Counting a flood costs much less than parsing it.
+            if count >= MAX_LINES_PER_SECOND && grep.is_empty() && !text.starts_with(FILE_HEADING) {
+                count += usize::from(!text.is_empty());
+                continue;
+            }
+            for line in self.parse(&text).await {
+                if contains_ignoring_case(&line.text, grep) {
+                    count += 1;
+                    if count <= MAX_LINES_PER_SECOND {
+                        self.sink.send(LogReport::Line(line)).await;
+                    }
+                }
+            }
+        };
+        if count > MAX_LINES_PER_SECOND {
+            self.sink.notify(LogNotice::Skipped(count - MAX_LINES_PER_SECOND)).await;
+        }
+        end
+    }
+
+    async fn next_before(&mut self, deadline: Instant) -> Result<String, StreamEnd> {
+        // `timeout_at` ignores its deadline while a line is ready.
+        if Instant::now() >= deadline {
+            return Err(StreamEnd::Open);
+        }
+        timeout_at(deadline, self.output.next()).await.map_err(|_| StreamEnd::Open)?.ok_or(StreamEnd::Closed)
+    }
+
+    async fn parse(&mut self, text: &str) -> Vec<LogLine> {
+        match self.parser.parse(text) {
+            Ok(lines) => {
+                self.newest = self.newest.max(lines.last().map(|line| line.at));
+                lines
+            }
+            Err(notice) => {
+                self.sink.notify(notice).await;
+                Vec::new()
+            }
+        }
+    }
+}
+
+/// The newest lines of the past that match a query.
+#[derive(Default)]
+struct PastLines {
+    lines: Vec<LogLine>,
+    searched: usize,
+    matching: usize,
+}
+
+impl PastLines {
+    fn add(&mut self, line: LogLine, query: &LogQuery) {
+        if line.at < query.since {
+            return;
+        }
+        self.searched += 1;
+        if !matches!(query.end, LogEnd::At(end) if line.at > end) && contains_ignoring_case(&line.text, &query.grep) {
+            self.matching += 1;
+            self.lines.push(line);
+        }
+        if self.lines.len() > query.max_past_lines * 2 {
+            self.keep_newest(query.max_past_lines);
+        }
+    }
+
+    /// Several files arrive one after another, so the last lines are not always the newest.
+    fn keep_newest(&mut self, count: usize) {
+        self.lines.stable_sort_by_key(|line| line.at);
+        self.lines.drain(..self.lines.len().saturating_sub(count));
+    }
+
+    async fn report(mut self, query: &LogQuery, sink: &LogSink) {
+        self.keep_newest(query.max_past_lines);
+        if self.matching > query.max_past_lines {
+            sink.notify(LogNotice::Truncated(query.max_past_lines)).await;
+        } else if self.searched > past_lines_to_read(query) && !matches!(query.source, LogSource::Command(_)) {
+            sink.notify(LogNotice::Truncated(past_lines_to_read(query))).await;
+        }
+        sink.send(LogReport::Past(self.lines)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncWriteExt, duplex};
+    use tokio::sync::mpsc;
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::io::logs::LogOrigin;
+    use crate::model::cluster::Droplet;
+
+    /// Reads a command that writes three old lines, and `later` after five seconds.
+    async fn read(end: LogEnd, grep: &str, later: String) -> (StreamEnd, Vec<String>) {
+        let (mut writer, reader) = duplex(1 << 20);
+        tokio::spawn(async move {
+            writer.write_all(b"1970-01-01 00:00:03 c\n1970-01-01 00:00:01 a\n1970-01-01 00:00:02 b\n").await?;
+            sleep(SECOND * 5).await;
+            writer.write_all(later.as_bytes()).await
+        });
+        let (reports, mut received) = mpsc::channel(10_000);
+        let sink = &LogSink { origin: LogOrigin::new(&Droplet::example(1, "web")), reports };
+        let source = LogSource::Command(String::new());
+        let parser = LineParser::new(source.clone(), sink.origin.clone(), "600 +0000 0").unwrap();
+        let query = &LogQuery { source, since: Timestamp::UNIX_EPOCH, end, grep: grep.to_owned(), max_past_lines: 2 };
+        let end = LogStream { output: &mut LineReader::new(reader), parser, query, sink, newest: None }.read().await;
+        let texts = std::iter::from_fn(|| received.try_recv().ok()).map(|(_, report)| match report {
+            LogReport::Past(lines) => lines.into_iter().map(|line| line.text).collect(),
+            LogReport::Line(line) => line.text,
+            LogReport::Notice(notice) => format!("{notice:?}"),
+        });
+        (end, texts.collect())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_endless_command_is_read_until_its_past_ends() {
+        let (end, texts) = read(LogEnd::Now, "", "new\n".to_owned()).await;
+        assert_eq!((end, texts.join(" ").as_str()), (StreamEnd::Open, "Truncated(2) bc"));
+        assert_eq!(read(LogEnd::At(Timestamp::from_second(2).unwrap()), "", String::new()).await.1, ["ab"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn every_line_of_a_flood_is_reported_or_counted() {
+        let (_, texts) = read(LogEnd::Never, "", "x\n".repeat(5000)).await;
+        assert_eq!(texts.iter().filter(|text| *text == "x").count(), 1000);
+        assert_eq!(texts.last().unwrap(), "Skipped(4000)");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_search_finds_its_line_in_a_flood() {
+        assert_eq!(read(LogEnd::Never, "needle", "x\n".repeat(5000) + "Needle\n").await.1, ["", "Needle"]);
+    }
+}

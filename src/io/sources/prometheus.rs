@@ -1,0 +1,251 @@
+//! A query to Prometheus, or to a server with the same API.
+
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use jiff::Timestamp;
+use reqwest::redirect::Policy;
+use reqwest::{Certificate, Client, RequestBuilder, StatusCode};
+use serde_json::Value;
+
+use super::{SampleSource, SourceError, SourceValue, TIMEOUT, parse_value, quote};
+use crate::io::cloud::Window;
+use crate::model::cluster::{Sample, ServerAccess};
+use crate::util::hang::{FILE_LIMIT, unless_hanging};
+use crate::util::input::read_small_file;
+use crate::util::sandbox::explain_io;
+
+const MAX_RESPONSE_BYTES: usize = 4 * 1024 * 1024;
+
+const TENANT_HEADER: &str = "X-Scope-OrgID";
+
+/// The starts of DigitalOcean's tokens.
+const TOKEN_PREFIXES: [&str; 3] = ["dop_v1_", "doo_v1_", "dor_v1_"];
+
+pub struct Prometheus {
+    url: String,
+    query: String,
+    credentials_file: Option<PathBuf>,
+    access: ServerAccess,
+    client: OnceLock<Client>,
+}
+
+impl Prometheus {
+    pub fn new(url: String, query: String, credentials_file: Option<PathBuf>, access: ServerAccess) -> Self {
+        Self { url, query, credentials_file, access, client: OnceLock::new() }
+    }
+
+    /// Creates the client at the first call that can.
+    async fn client(&self) -> Result<&Client, SourceError> {
+        if let Some(client) = self.client.get() {
+            return Ok(client);
+        }
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let builder = Client::builder().redirect(Policy::none()).timeout(TIMEOUT);
+        let builder = match &self.access.ca_file {
+            // Without TLS, it is on this machine or in a private network.
+            _ if self.url.starts_with("http:") => builder.no_proxy().tls_certs_only([]),
+            Some(path) => builder.tls_certs_only(read_authorities(path).await?),
+            None => builder,
+        };
+        let client = builder.build().map_err(|_| SourceError::Failed("cannot create an HTTP client".to_owned()))?;
+        Ok(self.client.get_or_init(|| client))
+    }
+
+    /// Returns the document of a successful response.
+    async fn get(&self, path: &str, parameters: &[(&str, String)]) -> Result<Value, SourceError> {
+        let url = format!("{}/api/v1/{path}", self.url.trim_end_matches('/'));
+        let request = self.client().await?.get(url).query(&[("query", &self.query)]).query(parameters);
+        let request = self.access.tenant.iter().fold(request, |request, tenant| request.header(TENANT_HEADER, tenant));
+        let request = self.authorize(request).await?;
+        let mut response = request.send().await.map_err(|error| self.unreachable(&error))?;
+        let mut body = Vec::new();
+        while let Some(chunk) = response.chunk().await.map_err(|error| self.unreachable(&error))? {
+            body.extend_from_slice(&chunk);
+            if body.len() > MAX_RESPONSE_BYTES {
+                return Err(SourceError::Failed("the response is larger than 4 MiB".to_owned()));
+            }
+        }
+        parse_document(response.status(), &body)
+    }
+
+    /// Adds the credentials. They are read each time, so that they can be rotated.
+    async fn authorize(&self, request: RequestBuilder) -> Result<RequestBuilder, SourceError> {
+        let Some(path) = &self.credentials_file else { return Ok(request) };
+        let text = read(path).await?;
+        if TOKEN_PREFIXES.iter().any(|prefix| text.contains(prefix)) {
+            return Err(unusable(path, "it contains a token of DigitalOcean"));
+        }
+        Ok(match text.trim().split_once(':') {
+            Some((user, password)) => request.basic_auth(user, Some(password)),
+            None => request.bearer_auth(text.trim()),
+        })
+    }
+
+    fn unreachable(&self, error: &reqwest::Error) -> SourceError {
+        let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
+        let cause = if error.is_timeout() {
+            "timed out".to_owned()
+        } else {
+            causes.last().map(ToString::to_string).unwrap_or_default()
+        };
+        // The TLS library has no type that survives the wrapping of its error.
+        let advice = if cause.contains("UnknownIssuer") {
+            ". Name the certificate of its authority as ca_file"
+        } else if cause.contains("CaUsedAsEndEntity") {
+            ". Give the server a certificate with CA:FALSE"
+        } else {
+            ""
+        };
+        SourceError::Failed(format!("cannot reach {}: {}{advice}", self.url, quote(&cause)))
+    }
+}
+
+async fn read(path: &Path) -> Result<String, SourceError> {
+    let file = path.to_owned();
+    let text = unless_hanging(path.display().to_string(), FILE_LIMIT, move || read_small_file(&file)).await;
+    text.flatten().map_err(|error| unusable(path, &explain_io(&error)))
+}
+
+async fn read_authorities(path: &Path) -> Result<Vec<Certificate>, SourceError> {
+    let text = read(path).await?;
+    let found = Certificate::from_pem_bundle(text.as_bytes()).ok().filter(|found| !found.is_empty());
+    found.ok_or_else(|| unusable(path, "it has no certificate in PEM format"))
+}
+
+fn unusable(path: &Path, why: &str) -> SourceError {
+    SourceError::Failed(format!("cannot use {}: {why}", path.display()))
+}
+
+impl SampleSource for Prometheus {
+    fn current(&self) -> BoxFuture<'_, Result<SourceValue, SourceError>> {
+        Box::pin(async move { parse_instant(&self.get("query", &[]).await?) })
+    }
+
+    fn past(&self, window: Window, step: Duration) -> BoxFuture<'_, Vec<Sample>> {
+        let seconds = |at: Timestamp| at.as_second().to_string();
+        let step = step.as_secs().max(1).to_string();
+        let parameters = [("start", seconds(window.start)), ("end", seconds(window.end)), ("step", step)];
+        Box::pin(
+            async move { self.get("query_range", &parameters).await.map(|it| parse_range(&it)).unwrap_or_default() },
+        )
+    }
+}
+
+fn parse_document(status: StatusCode, body: &[u8]) -> Result<Value, SourceError> {
+    let document: Value = serde_json::from_slice(body).unwrap_or_default();
+    if status.is_success() && document["status"] == "success" {
+        return Ok(document);
+    }
+    // Proxies, and Prometheus itself for status 401, answer with plain text.
+    let message = document["error"].as_str().map_or_else(|| quote(&String::from_utf8_lossy(body)), quote);
+    Err(SourceError::Failed(format!("status {}: {message}", status.as_u16())))
+}
+
+fn parse_instant(document: &Value) -> Result<SourceValue, SourceError> {
+    let result = &document["data"]["result"];
+    let pair = match (document["data"]["resultType"].as_str(), result.as_array().map(Vec::as_slice)) {
+        (Some("scalar"), _) => result,
+        (Some("vector"), Some([])) => return Err(SourceError::Empty),
+        (Some("vector"), Some([series])) => &series["value"],
+        (Some("vector"), Some(all @ [first, ..])) => {
+            return Err(SourceError::Several { count: all.len(), labels: quote(&first["metric"].to_string()) });
+        }
+        (kind, _) => return Err(SourceError::NotANumber(quote(kind.unwrap_or("no result")))),
+    };
+    Ok(SourceValue { value: parse_value(pair[1].as_str().unwrap_or_default())?, warning: find_warning(document) })
+}
+
+/// Returns why a result may be too low.
+fn find_warning(document: &Value) -> Option<String> {
+    // VictoriaMetrics sets this if a storage node has not answered.
+    if document["isPartial"] == true {
+        return Some("the server has only a part of the data (isPartial)".to_owned());
+    }
+    // Thanos and some versions of Prometheus list their notes among the warnings.
+    let mut warnings = document["warnings"].as_array()?.iter().map(|warning| warning.as_str().unwrap_or_default());
+    warnings
+        .find(|warning| !warning.starts_with("PromQL info:"))
+        .map(|warning| format!("Prometheus warns: {}", quote(warning)))
+}
+
+/// Returns the valid samples of exactly one series that is known to be complete.
+fn parse_range(document: &Value) -> Vec<Sample> {
+    let all = document["data"]["result"].as_array().filter(|_| find_warning(document).is_none());
+    let Some([series]) = all.map(Vec::as_slice) else { return Vec::new() };
+    let sample = |pair: &Value| {
+        let since_epoch = Duration::try_from_secs_f64(pair[0].as_f64()?).ok()?;
+        Some(Sample {
+            at: Timestamp::UNIX_EPOCH.checked_add(since_epoch).ok()?,
+            value: parse_value(pair[1].as_str()?).ok()?,
+        })
+    };
+    series["values"].as_array().into_iter().flatten().filter_map(sample).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn instant(kind: &str, result: &Value) -> Result<f64, String> {
+        let document = json!({ "data": { "resultType": kind, "result": result } });
+        parse_instant(&document).map(|it| it.value).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn exactly_one_value_is_accepted() {
+        let series = |value: &str| json!({ "metric": { "queue": "mail" }, "value": [1.5, value] });
+        assert_eq!(instant("vector", &json!([series("15")])), Ok(15.0));
+        assert_eq!(instant("scalar", &json!([1.5, "0"])), Ok(0.0));
+        for (kind, result, error) in [
+            ("vector", json!([]), "empty"),
+            ("vector", json!([series("1"), series("2")]), r#"2 series, such as {"queue":"mail"}: wrap it in sum()"#),
+            ("vector", json!([series("NaN")]), "\"NaN\""),
+            ("vector", json!([{ "histogram": [] }]), "empty"),
+            ("scalar", json!([1.5, "-2"]), "\"-2\""),
+            ("matrix", json!([]), "\"matrix\""),
+            ("string", json!([1.5, "7"]), "\"string\""),
+        ] {
+            let found = instant(kind, &result).unwrap_err();
+            assert!(found.contains(error), "{found}");
+        }
+    }
+
+    #[test]
+    fn errors_need_not_be_json() {
+        let error = |status, body: &str| parse_document(status, body.as_bytes()).unwrap_err().to_string();
+        assert_eq!(error(StatusCode::UNAUTHORIZED, "Unauthorized\n"), "status 401: Unauthorized");
+        assert_eq!(
+            error(StatusCode::BAD_REQUEST, r#"{"status":"error","error":"parse error"}"#),
+            "status 400: parse error"
+        );
+        assert_eq!(error(StatusCode::OK, "<html>"), "status 200: <html>");
+    }
+
+    #[test]
+    fn a_past_with_warnings_is_not_used_and_invalid_samples_are_gaps() {
+        let mut document =
+            json!({ "data": { "result": [{ "values": [[10, "1"], [20, "NaN"], [-1, "3"], [1e30, "4"]] }] } });
+        assert_eq!(parse_range(&document), [Sample { at: Timestamp::from_second(10).unwrap(), value: 1.0 }]);
+        document["warnings"] = json!(["partial response"]);
+        assert_eq!(parse_range(&document), []);
+    }
+
+    #[tokio::test]
+    async fn the_token_of_digitalocean_is_never_sent() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "dop_v1_0123\n").unwrap();
+        let source = Prometheus::new(
+            "http://127.0.0.1:1".to_owned(),
+            "up".to_owned(),
+            Some(file.path().to_owned()),
+            ServerAccess::default(),
+        );
+        let error = source.current().await.unwrap_err().to_string();
+        assert!(error.contains("a token of DigitalOcean") && !error.contains("0123"), "{error}");
+    }
+}

@@ -1,0 +1,114 @@
+//! Runs the programs of the configuration, on this machine or on a droplet.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, pending};
+
+use super::proof::{FOUND, RemoteRequest};
+use super::{Captured, Purpose, Ssh, SshError, StartError};
+use crate::io::hook::{
+    CloneCall, CloneHooks, HookCall, HookCommand, HookEnd, HookError, Hooks, Processes, describe_failure, run_here,
+};
+use crate::model::cluster::{Droplet, Nonce};
+
+/// How long a droplet may take to say whether a command is running.
+const QUESTION_LIMIT: Duration = Duration::from_secs(30);
+
+/// The programs of all clusters.
+#[derive(Debug, Default)]
+pub(crate) struct ConfiguredHooks(Mutex<(Ssh, BTreeMap<String, CloneHooks>)>);
+
+impl ConfiguredHooks {
+    /// Applies a configuration to the programs that start from now on. A cluster that it lacks may still be scaled for a while.
+    pub fn configure(&self, ssh: &Ssh, clusters: &BTreeMap<String, CloneHooks>) {
+        let mut settings = self.settings();
+        settings.0.clone_from(ssh);
+        settings.1.extend(clusters.clone());
+    }
+
+    pub fn ssh(&self) -> Ssh {
+        self.settings().0.clone()
+    }
+
+    fn settings(&self) -> MutexGuard<'_, (Ssh, BTreeMap<String, CloneHooks>)> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Hooks for ConfiguredHooks {
+    fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
+        Processes.run(call)
+    }
+
+    fn of_cluster(&self, name: &str) -> CloneHooks {
+        self.settings().1.get(name).cloned().unwrap_or_default()
+    }
+
+    fn is_running(&self, droplet: &Droplet, mark: &Nonce) -> BoxFuture<'static, Result<bool, HookError>> {
+        let (ssh, droplet, mark) = (self.ssh(), droplet.clone(), mark.clone());
+        async move { ssh.is_running(&droplet, &mark).await }.boxed()
+    }
+
+    fn run_for(&self, call: CloneCall) -> BoxFuture<'static, HookEnd> {
+        match &call.command {
+            HookCommand::Local(words) => run_here(call.here(words)).boxed(),
+            HookCommand::Remote(line) => {
+                let (ssh, request) = (self.ssh(), RemoteRequest::run(line, call.mark.as_ref()));
+                async move { ssh.run_hook(&call.droplet, request, call.limit, call.has_output).await }.boxed()
+            }
+        }
+    }
+}
+
+impl Ssh {
+    /// Asks a droplet whether a command with this mark is still running there.
+    pub(crate) async fn is_running(&self, droplet: &Droplet, mark: &Nonce) -> Result<bool, HookError> {
+        match self.run_hook(droplet, RemoteRequest::find(mark), QUESTION_LIMIT, false).await.result {
+            Ok(()) => Ok(false),
+            Err(HookError::Failed { code: Some(FOUND), .. }) => Ok(true),
+            // The question takes no time, so the connection is to blame.
+            Err(HookError::TimedOut) => Err(HookError::ConnectionLost),
+            Err(HookError::Failed { code: Some(_), .. }) => {
+                Err(HookError::CannotRun("the processes on the droplet cannot be read".to_owned()))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn run_hook(&self, droplet: &Droplet, request: RemoteRequest, limit: Duration, has_output: bool) -> HookEnd {
+        let process = match self.log_in_unless_paused(droplet, Purpose::Hook, request).await {
+            Ok(process) => process,
+            Err(error) => return Err(error.into()).into(),
+        };
+        let end = process.complete(Arc::default(), limit, pending()).await;
+        let keep = |output: &Captured| if has_output { output.end() } else { String::new() };
+        let (stdout, stderr) = (keep(&end.stdout), keep(&end.stderr));
+        let result = match end.exit {
+            Ok(0) => Ok(()),
+            Ok(code) => Err(HookError::Failed {
+                code: Some(code),
+                text: describe_failure(&format!("exit code {code}"), &stderr),
+            }),
+            Err(SshError::Unfinished(_)) => Err(HookError::TimedOut),
+            Err(SshError::Connection(_)) => Err(HookError::ConnectionLost),
+            Err(error) => Err(HookError::Failed { code: None, text: error.to_string() }),
+        };
+        HookEnd { result, stdout, stderr }
+    }
+}
+
+impl From<StartError> for HookError {
+    fn from(error: StartError) -> Self {
+        use StartError::{Failed, NotAllowed, Paused};
+        match error {
+            Failed(error @ (SshError::Start(_) | SshError::NoAddress))
+            | Paused(error @ (SshError::Start(_) | SshError::NoAddress)) => Self::CannotRun(error.to_string()),
+            Failed(error) => Self::NoLogin(error.to_string()),
+            Paused(error) => Self::LoginPaused(error.to_string()),
+            NotAllowed(_) => Self::NotAllowed,
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Reaches droplets through the user's own OpenSSH, with their configuration, agent and jump hosts.
+//!
+//! `address` chooses a droplet's address, `client` builds the command line, and `sockets` finds a place for shared connections.
+//! `process` runs a command on a droplet, `output` reads from it with limits, and `proof` shows that it has ended. `streams` keeps one
+//! running on each droplet, and `retry` decides when it may connect again. `hooks` runs the programs of the configuration, and `route` writes one for other tools.
+
+mod address;
+mod client;
+mod hooks;
+mod output;
+mod process;
+mod proof;
+mod quote;
+mod retry;
+mod route;
+mod sockets;
+pub(crate) mod streams;
+
+use std::time::Duration;
+
+pub use address::{AddressChoice, check_running};
+pub use client::Ssh;
+pub(crate) use hooks::ConfiguredHooks;
+pub use output::{Captured, LineReader};
+pub(crate) use process::{RemoteCommand, StartError};
+pub use process::{RemoteProcess, RemoteResult};
+pub(crate) use quote::join_for_any_shell;
+pub(crate) use retry::{LoginPauses, Purpose, Reconnect, retry_logins};
+pub(crate) use route::Routes;
+pub(crate) use streams::{MAX_STREAMS, Streams};
+
+use crate::model::cluster::format_duration;
+
+/// The exit code of `ssh` if the connection failed. Others are those of the remote command.
+pub const SSH_FAILED: i32 = 255;
+
+/// Why a command did not run on a droplet, or did not finish.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SshError {
+    /// The droplet has to be powered on.
+    #[error("powered off")]
+    Off,
+    /// The droplet is not ready yet.
+    #[error("still being created")]
+    New,
+    /// The configuration asks for a kind of address that the droplet lacks.
+    #[error("no suitable IP address. Check the setting ssh_address")]
+    NoAddress,
+    /// OpenSSH has to be installed.
+    #[error("cannot run ssh: {0}. Check that OpenSSH is installed")]
+    Start(String),
+    /// One side does not accept the key of the other. Repeated attempts may get this machine banned.
+    #[error("{0}")]
+    Refused(String),
+    /// The connection failed or broke. Another attempt may work.
+    #[error("{0}")]
+    Connection(String),
+    /// The droplet hangs.
+    #[error("no response within {}", format_duration(*.0))]
+    NoResponse(Duration),
+    /// The command took too long.
+    #[error("not finished after {}. It may still be running", format_duration(*.0))]
+    Unfinished(Duration),
+    /// The user did not wait for the command.
+    #[error("interrupted. If the command has started, it may still be running")]
+    Interrupted,
+}

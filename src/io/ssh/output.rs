@@ -1,0 +1,141 @@
+//! Reads what a droplet writes. However much that is, only a limited amount is kept.
+
+use std::mem;
+
+use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
+use tokio::task::coop::consume_budget;
+
+use crate::util::text::escape;
+
+/// The most bytes that are kept of an output, or of one line.
+const MAX_BYTES: usize = 256 * 1024;
+
+/// How much of the end of a longer output is kept as well.
+const END_BYTES: usize = 8 * 1024;
+
+/// The start of an output.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Captured {
+    bytes: Vec<u8>,
+    /// The last of the skipped bytes.
+    end: Vec<u8>,
+    /// How much more there was.
+    pub skipped_bytes: usize,
+}
+
+impl Captured {
+    /// Returns the lines, with their control characters escaped.
+    pub fn lines(&self) -> Vec<String> {
+        String::from_utf8_lossy(&self.bytes).lines().map(|line| escape(line).into_owned()).collect()
+    }
+
+    /// Returns its last lines.
+    pub(super) fn end(&self) -> String {
+        let known = [&self.bytes[..], &self.end].concat();
+        String::from_utf8_lossy(&known[known.len().saturating_sub(END_BYTES / 2)..]).into_owned()
+    }
+
+    pub(super) fn push(&mut self, bytes: &[u8]) {
+        let kept = bytes.len().min(MAX_BYTES - self.bytes.len());
+        self.bytes.extend_from_slice(&bytes[..kept]);
+        self.skipped_bytes += bytes.len() - kept;
+        self.end.extend_from_slice(&bytes[kept..]);
+        self.end.drain(..self.end.len().saturating_sub(END_BYTES));
+    }
+
+    /// Removes the start, if a text marks its end.
+    pub(super) fn remove_through(&mut self, text: &str) {
+        if let Some(at) = self.bytes.windows(text.len()).position(|part| part == text.as_bytes()) {
+            self.edit(|known| drop(known.drain(..at + text.len())));
+        }
+    }
+
+    /// Removes what `ssh` has said about a lost connection. It ends its own lines with a carriage return.
+    pub(super) fn remove_messages_of_ssh(&mut self) {
+        self.edit(|known| {
+            while let Some(rest) = known.strip_suffix(b"\r\n") {
+                known.truncate(rest.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1));
+            }
+        });
+    }
+
+    /// Changes the bytes that are known.
+    fn edit<T>(&mut self, change: impl FnOnce(&mut Vec<u8>) -> T) -> T {
+        let mut known = [&self.bytes[..], &self.end].concat();
+        let result = change(&mut known);
+        *self = Self { skipped_bytes: self.skipped_bytes - self.end.len(), ..Self::default() };
+        self.push(&known);
+        result
+    }
+
+    /// Removes the last part that `parse` recognises at the start of some bytes. It returns the length and the meaning of that part.
+    pub(super) fn take_last<T>(&mut self, parse: impl Fn(&[u8]) -> Option<(usize, T)>) -> Option<T> {
+        self.edit(|known| {
+            let (start, (length, value)) = (0..known.len()).rev().find_map(|at| Some((at, parse(&known[at..])?)))?;
+            known.drain(start..start + length);
+            Some(value)
+        })
+    }
+}
+
+/// Reads an output line by line. A read that is cancelled loses nothing.
+pub struct LineReader {
+    input: BufReader<Box<dyn AsyncRead + Send + Unpin>>,
+    line: Captured,
+}
+
+impl LineReader {
+    pub fn new(input: impl AsyncRead + Send + Unpin + 'static) -> Self {
+        Self { input: BufReader::new(Box::new(input)), line: Captured::default() }
+    }
+
+    /// Returns the next line without its end, or `None` at the end of the output.
+    pub async fn next(&mut self) -> Option<String> {
+        self.next_part(usize::MAX).await
+    }
+
+    /// Like [`Self::next`], but does not wait for the end of a line that is longer than this.
+    pub(crate) async fn next_part(&mut self, enough_bytes: usize) -> Option<String> {
+        // A flood must leave time for the other droplets.
+        consume_budget().await;
+        loop {
+            let bytes = self.input.fill_buf().await.unwrap_or_default();
+            if bytes.is_empty() && self.line.bytes.is_empty() {
+                return None;
+            }
+            let (length, end) = (bytes.len(), bytes.iter().position(|byte| *byte == b'\n'));
+            self.line.push(&bytes[..end.unwrap_or(length)]);
+            self.input.consume(end.map_or(length, |end| end + 1));
+            if end.is_some() || length == 0 || self.line.bytes.len() > enough_bytes {
+                let line = mem::take(&mut self.line).bytes;
+                return Some(String::from_utf8_lossy(line.strip_suffix(b"\r").unwrap_or(&line)).into_owned());
+            }
+        }
+    }
+
+    /// Reads the rest of the output.
+    pub(super) async fn capture(&mut self, captured: &mut Captured) {
+        while let Ok(bytes @ [_, ..]) = self.input.fill_buf().await {
+            let length = bytes.len();
+            captured.push(bytes);
+            self.input.consume(length);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Cursor;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn any_bytes_become_lines_of_a_limited_length() {
+        let bytes = [b"one\r\n\n\xff\n", &vec![b'x'; MAX_BYTES * 2][..], b"\nlast"].concat();
+        let mut reader = LineReader::new(Cursor::new(bytes));
+        for expected in ["one", "", "\u{fffd}", &"x".repeat(MAX_BYTES), "last"] {
+            assert_eq!(reader.next().await.unwrap(), expected);
+        }
+        assert_eq!(reader.next().await, None);
+    }
+}

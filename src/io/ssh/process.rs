@@ -1,0 +1,250 @@
+//! Runs a command on a droplet.
+
+use std::pin::pin;
+use std::process::Stdio;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future;
+use tokio::io::AsyncWriteExt;
+use tokio::process::{Child, Command};
+use tokio::sync::Semaphore;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::timeout;
+
+use super::proof::{self, RemoteRequest};
+use super::{Captured, LineReader, SSH_FAILED, Ssh, SshError};
+use crate::model::cluster::Droplet;
+
+/// Connections that have not logged in yet. From 10 on, `sshd` drops some, and all of them may pass the same jump host.
+static STARTING: Semaphore = Semaphore::const_new(8);
+
+/// The longest time for a login. The timeout of `ssh` itself ends with the key exchange.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The line that says that the login has finished. Earlier output comes from the startup files of the shell.
+const READY: &str = "dropscale-ready";
+
+/// How every version of `assets/dispatch.sh` refuses a request.
+const NOT_ALLOWED: &str = "the key does not allow this command";
+
+/// Why a request did not start.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum StartError {
+    Failed(SshError),
+    /// None was attempted, because an earlier one has failed.
+    Paused(SshError),
+    /// The login has worked, but the dispatcher has refused the request with this message.
+    NotAllowed(String),
+}
+
+impl From<StartError> for SshError {
+    fn from(error: StartError) -> Self {
+        match error {
+            StartError::Failed(error) | StartError::Paused(error) => error,
+            StartError::NotAllowed(message) => Self::Connection(message),
+        }
+    }
+}
+
+impl From<SshError> for StartError {
+    fn from(error: SshError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+/// A line for the user's shell, with its input and its time limit.
+#[derive(Clone)]
+pub(crate) struct RemoteCommand {
+    pub line: String,
+    pub input: Arc<[u8]>,
+    pub limit: Duration,
+}
+
+/// A running command. Its input stays open until this is dropped, which ends `ssh`.
+pub struct RemoteProcess {
+    child: Child,
+    pub output: LineReader,
+    errors: LineReader,
+}
+
+/// What a command has written, and how it ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemoteResult {
+    /// Its exit code, if it has finished.
+    pub exit: Result<i32, SshError>,
+    /// Its standard output.
+    pub stdout: Captured,
+    /// Its standard error.
+    pub stderr: Captured,
+}
+
+impl From<SshError> for RemoteResult {
+    fn from(error: SshError) -> Self {
+        Self { exit: Err(error), stdout: Captured::default(), stderr: Captured::default() }
+    }
+}
+
+impl Ssh {
+    /// Logs in and starts a command in the user's shell.
+    pub async fn start(&self, droplet: &Droplet, command: &str) -> Result<RemoteProcess, SshError> {
+        Ok(self.log_in(droplet, after_ready(command).into()).await?)
+    }
+
+    /// Starts a request that prints [`READY`] first. Only a dispatcher's refusal leads to its fallback, which is less safe.
+    pub(super) async fn log_in(&self, droplet: &Droplet, request: RemoteRequest) -> Result<RemoteProcess, StartError> {
+        match (self.send(droplet, request.script).await, request.fallback) {
+            (Err(StartError::NotAllowed(_)), Some(fallback)) => self.send(droplet, fallback).await,
+            (started, _) => started,
+        }
+    }
+
+    async fn send(&self, droplet: &Droplet, script: String) -> Result<RemoteProcess, StartError> {
+        let _permit = STARTING.acquire().await;
+        let (ssh, droplet) = (self.clone(), droplet.clone());
+        let login = async {
+            let command = spawn_blocking(move || ssh.batch(&droplet, &script)).await;
+            let command = command.map_err(|error| SshError::Start(error.to_string()))??;
+            RemoteProcess::spawn(command.into())?.wait_for_login().await
+        };
+        timeout(LOGIN_TIMEOUT, login).await.unwrap_or(Err(SshError::NoResponse(LOGIN_TIMEOUT).into()))
+    }
+
+    /// Runs a command without any input. The time limit starts after the login.
+    pub async fn run(&self, droplet: &Droplet, command: &str, limit: Duration) -> RemoteResult {
+        let command = RemoteCommand { line: command.to_owned(), input: Arc::default(), limit };
+        self.run_until(droplet, &command, future::pending()).await
+    }
+
+    /// Fails if the key does not allow a command. That is not run.
+    pub(crate) async fn try_key(&self, droplet: &Droplet, line: &str, limit: Duration) -> Result<(), SshError> {
+        let process = self.log_in(droplet, RemoteRequest::trial(line)).await?;
+        process.complete(Arc::default(), limit, future::pending()).await.exit.map(drop)
+    }
+
+    /// Runs a command. If `stop` resolves first, returns what it has written so far.
+    pub(crate) async fn run_until(
+        &self,
+        droplet: &Droplet,
+        command: &RemoteCommand,
+        stop: impl Future<Output = ()>,
+    ) -> RemoteResult {
+        let mut stop = pin!(stop);
+        let started = tokio::select! {
+            biased;
+            () = &mut stop => Err(SshError::Interrupted),
+            started = self.log_in(droplet, RemoteRequest::run(&command.line, None)) => started.map_err(SshError::from),
+        };
+        match started {
+            Ok(process) => process.complete(Arc::clone(&command.input), command.limit, stop).await,
+            Err(error) => error.into(),
+        }
+    }
+}
+
+impl RemoteProcess {
+    fn spawn(mut command: Command) -> Result<Self, SshError> {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        let mut child = command.spawn().map_err(|error| SshError::Start(error.to_string()))?;
+        let pipes = child.stdout.take().zip(child.stderr.take());
+        let (output, errors) = pipes.ok_or_else(|| SshError::Start("it has no output".to_owned()))?;
+        Ok(Self { child, output: LineReader::new(output), errors: LineReader::new(errors) })
+    }
+
+    async fn wait_for_login(mut self) -> Result<Self, StartError> {
+        // Some images answer every command with "Please login as the user …".
+        let mut greeting = Captured::default();
+        while let Some(line) = self.output.next().await {
+            if line.ends_with(READY) {
+                return Ok(self);
+            }
+            greeting.push(format!("{line}\n").as_bytes());
+        }
+        self.errors.capture(&mut greeting).await;
+        let mut lines = greeting.lines();
+        lines.retain(|line| line != READY && !line.starts_with(proof::EXIT));
+        match lines.iter().find(|line| line.starts_with(NOT_ALLOWED)) {
+            Some(message) => Err(StartError::NotAllowed(message.clone())),
+            None => Err(explain_failed_login(&lines).into()),
+        }
+    }
+
+    /// Writes to its input. If that is closed, its output ends, too.
+    pub(crate) async fn send(&mut self, text: &str) {
+        if let Some(input) = &mut self.child.stdin {
+            let _ = input.write_all(text.as_bytes()).await;
+        }
+    }
+
+    /// Gives a command its input, and waits for the proof of its end.
+    pub(super) async fn complete(
+        mut self,
+        input: Arc<[u8]>,
+        limit: Duration,
+        stop: impl Future<Output = ()>,
+    ) -> RemoteResult {
+        let mut writing = JoinSet::new();
+        if let Some(mut pipe) = self.child.stdin.take() {
+            // A command may end without reading all of it.
+            writing.spawn(async move { pipe.write_all(&input).await });
+        }
+        let mut result = self.finish_until(limit, stop).await;
+        let proved = proof::take_exit_code(&mut result.stdout);
+        result.stderr.remove_through(&format!("{READY}\n"));
+        if matches!(result.exit, Err(SshError::Connection(_))) {
+            result.stderr.remove_messages_of_ssh();
+        }
+        result.exit = result.exit.and_then(|code| {
+            let why = "no proof that the command ran. The key may be restricted to another command";
+            proved.filter(|_| code == 0).ok_or_else(|| SshError::Refused(why.to_owned()))
+        });
+        result
+    }
+
+    /// Reads the rest of the output, and waits for the end.
+    pub async fn finish(self, limit: Duration) -> RemoteResult {
+        self.finish_until(limit, future::pending()).await
+    }
+
+    async fn finish_until(mut self, limit: Duration, stop: impl Future<Output = ()>) -> RemoteResult {
+        let (mut stdout, mut stderr) = Default::default();
+        // `wait` closes the input, which would stop a log script before it exits.
+        let _input = self.child.stdin.take();
+        let end = future::join3(self.child.wait(), self.output.capture(&mut stdout), self.errors.capture(&mut stderr));
+        let end = tokio::select! {
+            biased;
+            () = stop => Err(SshError::Interrupted),
+            end = timeout(limit, end) => end.map_err(|_| SshError::Unfinished(limit)),
+        };
+        let exit = end.and_then(|(status, ..)| {
+            let code = status.ok().and_then(|status| status.code()).filter(|code| *code != SSH_FAILED);
+            code.ok_or_else(|| SshError::Connection("connection lost".to_owned()))
+        });
+        RemoteResult { exit, stdout, stderr }
+    }
+}
+
+/// Returns the script that reports the login, and then runs a command.
+pub(super) fn after_ready(command: &str) -> String {
+    format!("echo {READY}\n{command}")
+}
+
+/// `ssh` has one exit code for all failures, so only its message tells them apart.
+fn explain_failed_login(lines: &[String]) -> SshError {
+    let has = |text| lines.iter().any(|line| line.contains(text));
+    let last = lines.iter().map(|line| line.trim()).rfind(|line| !line.is_empty());
+    if has("Permission denied") || has("Too many authentication failures") {
+        SshError::Refused("permission denied. Check the setting ssh_user, and add your key with ssh-add".to_owned())
+    } else if has("Password change required") || has("password has expired") {
+        SshError::Refused(
+            "the password has expired, as on droplets that are created without a key. Set clone.ssh_keys".to_owned(),
+        )
+    } else if has("No user exists for uid") {
+        let remedy = "Install libnss-systemd, or stop the service and run `useradd --system dropscale`";
+        SshError::Refused(format!("ssh does not know the user that runs dropscale. {remedy}"))
+    } else if has("Host key verification failed") {
+        SshError::Refused("the host key is unknown or has changed. Open a shell on it to see why".to_owned())
+    } else {
+        SshError::Connection(last.unwrap_or("connection closed").to_owned())
+    }
+}

@@ -1,0 +1,205 @@
+//! Pauses between logins. They belong to the process, because firewalls count the attempts of all its hooks and streams together.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
+
+use super::process::{StartError, after_ready};
+use super::proof::RemoteRequest;
+use super::{RemoteProcess, Ssh, SshError};
+use crate::model::cluster::{Droplet, DropletId};
+
+/// `ufw limit` refuses the sixth connection in 30 seconds. Hooks and streams each make one attempt after this pause.
+const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(16);
+/// fail2ban bans a machine after five refused logins in ten minutes.
+const MAX_REFUSALS: usize = 4;
+const REFUSALS_COUNT_FOR: Duration = Duration::from_secs(610);
+/// A new droplet may get its key late. Hooks spread their attempts over the time that it has for that, and streams stay out of the way.
+const HOOK_PAUSES_AFTER_REFUSAL_S: [u64; MAX_REFUSALS - 1] = [15, 45, 90];
+const STREAM_PAUSE_AFTER_REFUSAL: Duration = Duration::from_secs(300);
+/// The first delay before a stream starts again. It doubles up to the longest one.
+const FIRST_RETRY: Duration = Duration::from_secs(3);
+const LONGEST_RETRY: Duration = Duration::from_secs(30);
+
+static PAUSES: LoginPauses = LoginPauses::new();
+static RETRY_NOW: Notify = Notify::const_new();
+
+/// Ends all pauses, for a user who has just added a key.
+pub fn retry_logins() {
+    PAUSES.accounts().clear();
+    RETRY_NOW.notify_waiters();
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// Scaling depends on it.
+    Hook,
+    /// Logs and live values.
+    Stream,
+}
+
+/// The failed logins of each user on each droplet. They are locked during a login, so that the next one shares the connection.
+#[derive(Debug, Default)]
+pub struct LoginPauses(Mutex<Accounts>);
+
+type Accounts = BTreeMap<(DropletId, String), Arc<tokio::sync::Mutex<Failures>>>;
+
+#[derive(Debug, Default)]
+struct Failures {
+    /// The last login, if it has failed.
+    last: Option<(StartError, Instant)>,
+    /// When hooks have last failed to connect, and how often in a row.
+    of_hooks: Option<(Instant, u32)>,
+    /// The refusals that fail2ban still counts.
+    refusals: Vec<Instant>,
+}
+
+impl LoginPauses {
+    const fn new() -> Self {
+        Self(Mutex::new(BTreeMap::new()))
+    }
+
+    fn accounts(&self) -> MutexGuard<'_, Accounts> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Awaits a login. During the pause after a failure, returns that failure instead.
+    pub async fn attempt<T>(
+        &self,
+        (droplet, user): (DropletId, &str),
+        purpose: Purpose,
+        login: impl Future<Output = Result<T, StartError>>,
+    ) -> Result<T, StartError> {
+        let failures = Arc::clone(self.accounts().entry((droplet, user.to_owned())).or_default());
+        let mut failures = failures.lock().await;
+        if let Some((error, _)) = failures.last.as_ref().filter(|_| failures.pause_end(purpose) > Some(Instant::now()))
+        {
+            return Err(StartError::Paused(error.clone().into()));
+        }
+        let result = login.await;
+        failures.record(result.as_ref().err(), purpose);
+        result
+    }
+}
+
+impl Failures {
+    fn pause_end(&self, purpose: Purpose) -> Option<Instant> {
+        let (error, at) = self.last.as_ref()?;
+        let is_refused = matches!(error, StartError::Failed(SshError::Refused(_)));
+        let end = match purpose {
+            Purpose::Stream if is_refused => *at + STREAM_PAUSE_AFTER_REFUSAL,
+            Purpose::Stream => *at + PAUSE_AFTER_FAILURE,
+            Purpose::Hook if is_refused => {
+                let pause_s = HOOK_PAUSES_AFTER_REFUSAL_S.get(self.refusals.len().saturating_sub(1));
+                *at + pause_s.map_or(PAUSE_AFTER_FAILURE, |seconds| Duration::from_secs(*seconds))
+            }
+            // One dropped connection is no reason to wait, and neither is a failure that only streams have had.
+            Purpose::Hook => self.of_hooks.filter(|(_, count)| *count > 1)?.0 + PAUSE_AFTER_FAILURE,
+        };
+        let oldest = self.refusals.iter().rev().nth(MAX_REFUSALS - 1).filter(|_| is_refused);
+        Some(oldest.map_or(end, |oldest| end.max(*oldest + REFUSALS_COUNT_FOR)))
+    }
+
+    fn record(&mut self, error: Option<&StartError>, purpose: Purpose) {
+        let now = Instant::now();
+        self.refusals.retain(|at| now < *at + REFUSALS_COUNT_FOR);
+        self.last = error.map(|error| (error.clone(), now));
+        match (error, purpose) {
+            (Some(StartError::Failed(SshError::Refused(_))), _) => self.refusals.push(now),
+            (None, _) => self.of_hooks = None,
+            // The login has worked. Hooks ask what an older dispatcher does not know.
+            (Some(StartError::NotAllowed(_)), Purpose::Hook) => (self.last, self.of_hooks) = (None, None),
+            (Some(_), Purpose::Hook) => self.of_hooks = Some((now, self.of_hooks.map_or(1, |(_, count)| count + 1))),
+            (Some(_), Purpose::Stream) => {}
+        }
+    }
+}
+
+impl Ssh {
+    /// Like [`Self::start`], but with pauses after failures.
+    pub(crate) async fn start_stream(&self, droplet: &Droplet, command: &str) -> Result<RemoteProcess, SshError> {
+        Ok(self.log_in_unless_paused(droplet, Purpose::Stream, after_ready(command).into()).await?)
+    }
+
+    pub(super) async fn log_in_unless_paused(
+        &self,
+        droplet: &Droplet,
+        purpose: Purpose,
+        request: RemoteRequest,
+    ) -> Result<RemoteProcess, StartError> {
+        PAUSES.attempt((droplet.id, &self.user), purpose, self.log_in(droplet, request)).await
+    }
+}
+
+/// The delays between the attempts of one stream.
+#[derive(Default)]
+pub struct Reconnect {
+    delay: Duration,
+    last_attempt: Option<Instant>,
+}
+
+impl Reconnect {
+    /// Waits until the next attempt.
+    pub async fn wait(&mut self) {
+        let has_lasted = self.last_attempt.is_none_or(|at| at.elapsed() > LONGEST_RETRY);
+        self.delay = if has_lasted { FIRST_RETRY } else { (self.delay * 2).min(LONGEST_RETRY) };
+        let _ = timeout(self.delay, RETRY_NOW.notified()).await;
+        self.last_attempt = Some(Instant::now());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    /// Asks for a login every second for an hour, and returns the seconds in which one was attempted.
+    async fn attempts(purposes: &[Purpose], error: SshError) -> Vec<u64> {
+        let (pauses, mut made) = (LoginPauses::default(), Vec::new());
+        for second in 0..3600 {
+            for purpose in purposes {
+                let login = async { Err::<(), _>(error.clone().into()) };
+                if let Err(StartError::Failed(_)) = pauses.attempt((DropletId(1), "root"), *purpose, login).await {
+                    made.push(second);
+                }
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        made
+    }
+
+    const MIXES: [&[Purpose]; 4] =
+        [&[Purpose::Hook], &[Purpose::Stream, Purpose::Hook], &[Purpose::Hook, Purpose::Stream], &[Purpose::Stream]];
+
+    #[tokio::test(start_paused = true)]
+    async fn refused_logins_stay_below_the_limit_of_fail2ban() {
+        for purposes in MIXES {
+            let made = attempts(purposes, SshError::Refused(String::new())).await;
+            assert!(made.windows(5).all(|five| five[4] - five[0] > 600), "{purposes:?}: {made:?}");
+            assert!(purposes == [Purpose::Stream] || made.starts_with(&[0, 15, 60, 150]), "{purposes:?}: {made:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn failed_logins_stay_below_the_limit_of_ufw() {
+        for purposes in MIXES {
+            let made = attempts(purposes, SshError::Connection(String::new())).await;
+            assert!(made.windows(6).all(|six| six[5] - six[0] > 30), "{purposes:?}: {made:?}");
+            assert!(made.windows(2).all(|two| two[1] - two[0] <= 16), "{purposes:?}: {made:?}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn another_user_and_a_stream_that_cannot_start_do_not_pause_hooks() {
+        let refused = StartError::Failed(SshError::Refused(String::new()));
+        for (user, error) in [("old", refused), ("root", StartError::NotAllowed(String::new()))] {
+            let pauses = LoginPauses::default();
+            pauses.attempt((DropletId(1), user), Purpose::Stream, async { Err::<(), _>(error) }).await.unwrap_err();
+            pauses.attempt((DropletId(1), "root"), Purpose::Hook, async { Ok(()) }).await.unwrap();
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! Writes down how `ssh` reaches a droplet, as a configuration that stands alone. `ssh -F FILE` reads no other file, and the user's
+//! `Host` patterns match addresses instead of names.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use super::client::{host_key_options, print_configuration};
+use super::{Ssh, SshError};
+use crate::model::cluster::Droplet;
+
+/// The settings that say what a session does, and not how it gets there. Some may contain a secret.
+const NOT_OF_ROUTE: [&str; 12] = [
+    "host",
+    "remotecommand",
+    "localcommand",
+    "permitlocalcommand",
+    "requesttty",
+    "sessiontype",
+    "localforward",
+    "remoteforward",
+    "dynamicforward",
+    "sendenv",
+    "setenv",
+    "loglevel",
+];
+
+/// `ssh -G` prints these paths without the quotes that they may need.
+const PATHS: [&str; 4] = ["identityfile", "certificatefile", "identityagent", "controlpath"];
+
+/// Ends a chain of jump hosts that never reaches one without another.
+const MAX_JUMP_HOSTS: usize = 100;
+
+/// The text of a configuration file.
+#[derive(Debug, Default)]
+pub struct Routes {
+    droplets: String,
+    /// The name of each jump host in the file, by how the user has written it.
+    jump_names: BTreeMap<String, String>,
+    jump_hosts: String,
+    /// Whether `ssh` could not read the user's configuration.
+    pub is_incomplete: bool,
+}
+
+impl Routes {
+    pub fn add(&mut self, ssh: &Ssh, droplet: &Droplet, alias: &str) -> Result<(), SshError> {
+        let address = ssh.address_of(droplet)?.to_string();
+        let destination = format!("{}@{address}", ssh.user);
+        let configured = print_configuration(&[&destination])?;
+        let name = values(&configured, "hostname").next().unwrap_or(&address);
+        let mut text = format!("Host {alias}\n    HostName {name}\n    User {}\n", ssh.user);
+        for option in host_key_options(droplet, &configured) {
+            let _ = writeln!(text, "    {}", option.replacen('=', " ", 1));
+        }
+        text += &self.copy_settings(&destination, &configured, &["hostname", "user"])?;
+        self.droplets += &text;
+        Ok(())
+    }
+
+    pub fn text(&self) -> String {
+        format!("{}{}", self.droplets, self.jump_hosts)
+    }
+
+    /// Returns the lines for all that differs from the defaults of `ssh`, except for the settings that are `written` already.
+    fn copy_settings(&mut self, destination: &str, configured: &str, written: &[&str]) -> Result<String, SshError> {
+        self.is_incomplete |= configured.is_empty();
+        let (defaults, mut text) = (print_configuration(&["-F", "/dev/null", destination])?, String::new());
+        for (key, value) in configured.lines().filter_map(|line| line.split_once(' ')) {
+            if NOT_OF_ROUTE.contains(&key)
+                || written.contains(&key)
+                || values(configured, key).eq(values(&defaults, key))
+            {
+                continue;
+            }
+            let value = match key {
+                "proxyjump" => {
+                    value.split(',').map(|hop| self.jump_host(hop)).collect::<Result<Vec<_>, _>>()?.join(",")
+                }
+                // It stands for the host as it was typed.
+                "proxycommand" => value.replace("%n", values(&defaults, "hostname").next().unwrap_or("%n")),
+                _ if PATHS.contains(&key) && value.contains(' ') => format!("\"{value}\""),
+                _ => value.to_owned(),
+            };
+            let _ = writeln!(text, "    {key} {value}");
+        }
+        Ok(text)
+    }
+
+    /// Adds a jump host, and returns its name. That is a new one, so that no droplet and none of the user's hosts has it.
+    fn jump_host(&mut self, hop: &str) -> Result<String, SshError> {
+        if let Some(name) = self.jump_names.get(hop) {
+            return Ok(name.clone());
+        } else if self.jump_names.len() == MAX_JUMP_HOSTS {
+            return Err(SshError::Connection("the configuration of ssh has too many jump hosts".to_owned()));
+        }
+        let hop_as_word: String = hop.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect();
+        let name = format!("dropscale-jump-{}-{hop_as_word}", self.jump_names.len() + 1);
+        self.jump_names.insert(hop.to_owned(), name.clone());
+        let destination = format!("ssh://{}", hop.trim_start_matches("ssh://"));
+        let configured = print_configuration(&[&destination])?;
+        // Scripts take each `Host` line for a droplet.
+        let mut text = format!("Match originalhost {name}\n");
+        let given = ["hostname", "user", "port"];
+        for (key, value) in given.into_iter().filter_map(|key| Some((key, values(&configured, key).next()?))) {
+            let _ = writeln!(text, "    {key} {value}");
+        }
+        text += &self.copy_settings(&destination, &configured, &given)?;
+        self.jump_hosts += &text;
+        Ok(name)
+    }
+}
+
+/// Returns the values of a setting in the output of `ssh -G`.
+fn values<'a>(configuration: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
+    configuration.lines().filter_map(move |line| line.strip_prefix(key)?.strip_prefix(' '))
+}

@@ -1,0 +1,185 @@
+//! Reads recorded traffic from the files that monitoring tools, spreadsheets and web servers write.
+//!
+//! `report` converts JSON to CSV. `table` finds the columns of a CSV file with the help of
+//! `title`, `number`, `date` and `time`, and `rows` converts the rows to requests per second. `access_log` counts the lines
+//! of access logs. What remains ambiguous is an error that names the option to pass.
+
+mod access_log;
+mod date;
+mod number;
+mod options;
+mod report;
+mod rows;
+mod table;
+mod time;
+mod title;
+
+use std::borrow::Cow;
+use std::fmt;
+use std::io::Read;
+use std::time::Duration;
+
+use jiff::Timestamp;
+pub use options::{DateOrder, DecimalMark, RequestUnit, TraceChoices, TraceError, TraceOptions};
+use serde::{Serialize, Serializer};
+use table::Separators;
+
+use crate::model::cluster::{Sample, elapsed, format_duration};
+use crate::util::input::{LimitedReader, decode};
+
+/// The largest CSV file, and the longest line. An access log can be larger, because it is only counted.
+const MAX_MIB: usize = 512;
+const MAX_LINE_MIB: usize = 1;
+
+/// Recorded traffic.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Trace {
+    /// Requests per second, oldest first. Each is the mean since the previous one.
+    pub samples: Vec<Sample>,
+    /// The usual time between two samples.
+    pub step: Duration,
+    /// What the numbers in the file count.
+    pub unit: TraceUnit,
+    /// True if neither the file nor an option names the unit.
+    pub is_unit_assumed: bool,
+    /// How many columns were added up.
+    pub columns: usize,
+    /// What is known about the times in the file.
+    pub zone: TraceZone,
+}
+
+/// What the numbers in a file count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TraceUnit {
+    /// Requests in this time.
+    Per(Duration),
+    /// Requests since the previous row.
+    PerRow,
+}
+
+/// What is known about the times in a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TraceZone {
+    /// Their time zone.
+    Known,
+    /// Only the dates, which are taken for UTC.
+    Assumed,
+    /// Only the time since the start of the file.
+    NoDates,
+}
+
+pub fn read(input: impl Read, options: &TraceOptions) -> Result<Trace, TraceError> {
+    let text = decode(input)?;
+    if access_log::is_access_log(&text.head) {
+        access_log::read(LimitedReader::new(text.reader, usize::MAX, MAX_LINE_MIB))
+    } else if report::is_json(&text.head) {
+        let csv = report::json_to_csv(text.reader)?;
+        // The lines are not those of the file.
+        rows::read(&*csv, Separators::CSV, "", options).map_err(|error| TraceError { line: None, ..error })
+    } else if report::is_goaccess(&text.head) {
+        rows::read(
+            &*report::goaccess_to_csv(LimitedReader::new(text.reader, MAX_MIB, MAX_LINE_MIB))?,
+            Separators::CSV,
+            "",
+            options,
+        )
+    } else {
+        let comment = text.head.lines().map_while(|line| line.strip_prefix('#')).last().unwrap_or_default();
+        rows::read(
+            LimitedReader::new(text.reader, MAX_MIB, MAX_LINE_MIB),
+            Separators::find(&text.head),
+            comment,
+            options,
+        )
+    }
+}
+
+/// Returns the median of the times between samples. `None` if there are fewer than two.
+pub fn usual_step(samples: &[Sample]) -> Option<Duration> {
+    let mut steps: Vec<Duration> = samples.windows(2).map(|pair| elapsed(pair[0].at, pair[1].at)).collect();
+    let middle = steps.len() / 2;
+    let step = (!steps.is_empty()).then(|| *steps.select_nth_unstable(middle).1);
+    step.filter(|step| !step.is_zero())
+}
+
+/// Returns the time from the timestamp of a row to the end of its period. Exports name hours and days by their start, and
+/// shorter periods usually by their end.
+fn time_to_period_end(step: Duration) -> Duration {
+    if step >= Duration::from_secs(3600) { step } else { Duration::ZERO }
+}
+
+/// Says in one line how a file was understood.
+impl fmt::Display for Trace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let step = match unit_name(self.step) {
+            Some("hour") => "an hour".to_owned(),
+            Some(name) => format!("a {name}"),
+            None => format!("every {}", format_duration(self.step)),
+        };
+        write!(f, "{} rows, one {step}, requests {}", group_digits(self.samples.len()), self.unit)?;
+        if self.columns > 1 {
+            write!(f, " in {} columns", self.columns)?;
+        }
+        match self.zone {
+            TraceZone::Known => write!(f, ", {}, UTC", self.days()),
+            TraceZone::Assumed => write!(f, ", {}, read as UTC", self.days()),
+            TraceZone::NoDates => f.write_str(", without dates"),
+        }
+    }
+}
+
+impl Trace {
+    /// Returns the first and the last day, such as `2 to 9 March 2026`.
+    fn days(&self) -> String {
+        let format = |at: Timestamp, format: &str| at.strftime(format).to_string();
+        let at = |sample: Option<&Sample>| {
+            sample.and_then(|sample| sample.at.checked_sub(time_to_period_end(self.step)).ok())
+        };
+        let [first, last] = [self.samples.first(), self.samples.last()].map(|sample| at(sample).unwrap_or_default());
+        let differs = |part: &str| format(first, part) != format(last, part);
+        let start = match ["%Y", "%B", "%d"].into_iter().position(differs) {
+            Some(0) => format(first, "%-d %B %Y to "),
+            Some(1) => format(first, "%-d %B to "),
+            Some(_) => format(first, "%-d to "),
+            None => String::new(),
+        };
+        start + &format(last, "%-d %B %Y")
+    }
+}
+
+impl fmt::Display for TraceUnit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::PerRow => f.write_str("since the previous row"),
+            Self::Per(time) => match unit_name(*time) {
+                Some(name) => write!(f, "per {name}"),
+                None => write!(f, "per {}", format_duration(*time)),
+            },
+        }
+    }
+}
+
+impl Serialize for TraceUnit {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let name: Cow<str> = match self {
+            Self::PerRow => "per_line".into(),
+            Self::Per(time) => match unit_name(*time) {
+                Some(name) => format!("per_{name}").into(),
+                None => format!("per_{}_seconds", time.as_secs()).into(),
+            },
+        };
+        serializer.serialize_str(&name)
+    }
+}
+
+fn unit_name(time: Duration) -> Option<&'static str> {
+    let names = [(1, "second"), (60, "minute"), (3600, "hour"), (86_400, "day")];
+    names.into_iter().find(|(seconds, _)| Duration::from_secs(*seconds) == time).map(|(_, name)| name)
+}
+
+fn group_digits(number: usize) -> String {
+    match number / 1000 {
+        0 => number.to_string(),
+        thousands => format!("{},{:03}", group_digits(thousands), number % 1000),
+    }
+}

@@ -1,0 +1,359 @@
+//! Groups the droplets of an account. A group is a cluster that is only watched: it has no base droplet, snapshot or clones, so there is
+//! nothing that an operation could start from.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use shell_words::quote;
+
+use crate::model::cluster::{
+    Droplet, DropletId, DropletStatus, LoadBalancer, LoadBalancerId, Membership, Pool, Sign, Tag, TagKind, TagValue,
+    is_reserved_tag, owning_cluster,
+};
+use crate::util::sort::Sort;
+
+/// What an account contains at one moment.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct Resources {
+    /// The time, by the server's clock.
+    pub at: Timestamp,
+    /// All droplets, including those that dropscale does not manage.
+    pub droplets: BTreeMap<DropletId, Droplet>,
+    /// Empty if the token may not read them.
+    pub balancers: Vec<LoadBalancer>,
+    /// The Autoscale Pools. Empty if the token may not read them.
+    pub pools: Vec<Pool>,
+}
+
+/// What the droplets of a group have in common, in the order of the account page.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum GroupId {
+    /// They are in the same account. This group has all droplets.
+    Account,
+    /// They are behind this load balancer.
+    LoadBalancer(LoadBalancerId),
+    /// They are in the Autoscale Pool with this ID.
+    Pool(String),
+    /// They have this tag.
+    Tag(String),
+    /// They fit no other group.
+    Others,
+    /// The nodes of all managed Kubernetes clusters.
+    Kubernetes,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Manager {
+    /// DigitalOcean's autoscaler.
+    Pool(Pool),
+    /// Managed Kubernetes.
+    Kubernetes,
+    /// dropscale, and the machine on which it scales at the moment.
+    Dropscale(Option<String>),
+}
+
+/// Droplets that belong together.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Group {
+    /// What they have in common.
+    pub id: GroupId,
+    /// The name of the load balancer, pool or tag. It need not be unique.
+    pub name: String,
+    /// The oldest first.
+    pub members: Vec<DropletId>,
+    /// The members that the account lists here. The others are in an earlier group.
+    pub listed: Vec<DropletId>,
+    /// The load balancer, if the group is one.
+    pub balancer: Option<LoadBalancer>,
+    /// What scales the group, if anything does.
+    pub manager: Option<Manager>,
+}
+
+fn is_node(droplet: &Droplet) -> bool {
+    droplet.has_tag("k8s") && droplet.tags.iter().any(|tag| tag.starts_with("k8s:"))
+}
+
+impl Resources {
+    /// Returns the groups in their order. Each droplet is listed in exactly one.
+    pub fn groups(&self) -> Vec<Group> {
+        let mut tagged: BTreeMap<&String, usize> = BTreeMap::new();
+        for tag in self.droplets.values().flat_map(|droplet| &droplet.tags).filter(|tag| !is_reserved_tag(tag)) {
+            *tagged.entry(tag).or_default() += 1;
+        }
+        // A load balancer without droplets is billed, too.
+        let balancers = self.balancers.iter().map(|balancer| GroupId::LoadBalancer(balancer.id.clone()));
+        // A pool without droplets can create some at any time.
+        let empty_pools =
+            self.pools.iter().filter(|pool| !pool.members.keys().any(|id| self.droplets.contains_key(id)));
+        let ids = balancers.chain(empty_pools.map(|pool| GroupId::Pool(pool.id.clone())));
+        let mut listed: BTreeMap<GroupId, BTreeSet<DropletId>> = ids.map(|id| (id, BTreeSet::new())).collect();
+        for droplet in self.droplets.values() {
+            listed.entry(self.place(droplet, &tagged)).or_default().insert(droplet.id);
+        }
+        let group = |(id, listed): (GroupId, BTreeSet<DropletId>)| self.build(id, &listed);
+        let mut groups: Vec<Group> = listed.into_iter().map(group).collect();
+        groups.retain(|group| !group.listed.is_empty() || group.manager != Some(Manager::Kubernetes));
+        groups.stable_sort_by_key(|group| (group.id.rank(), group.name.to_lowercase()));
+        groups
+    }
+
+    /// Returns the group with this ID. A deleted group has no members.
+    pub fn group(&self, id: &GroupId) -> Group {
+        let listed =
+            (*id != GroupId::Account).then(|| self.groups().into_iter().find(|group| group.id == *id)).flatten();
+        listed.unwrap_or_else(|| self.build(id.clone(), &BTreeSet::new()))
+    }
+
+    /// Finds a group by its name or ID, or else by any tag.
+    pub fn find_group(&self, name: &str) -> Option<Group> {
+        let has_id = |group: &Group| match &group.id {
+            GroupId::LoadBalancer(LoadBalancerId(id)) | GroupId::Pool(id) => id == name,
+            _ => false,
+        };
+        let group = self.groups().into_iter().find(|group| group.name.eq_ignore_ascii_case(name) || has_id(group));
+        let pool = || {
+            self.pools
+                .iter()
+                .find(|pool| pool.name == name || pool.id == name)
+                .map(|pool| GroupId::Pool(pool.id.clone()))
+        };
+        let tag = || self.droplets.values().flat_map(|it| &it.tags).find(|tag| tag.eq_ignore_ascii_case(name)).cloned();
+        group.or_else(|| Some(self.group(&pool().or_else(|| tag().map(GroupId::Tag))?)))
+    }
+
+    fn place(&self, droplet: &Droplet, tagged: &BTreeMap<&String, usize>) -> GroupId {
+        if is_node(droplet) {
+            return GroupId::Kubernetes;
+        }
+        let balancer = self.balancers.iter().find(|balancer| is_behind(droplet, balancer));
+        let pool = || self.pools.iter().find(|pool| pool.members.contains_key(&droplet.id));
+        // The rarest shared tag says most about it: `worker` rather than `production`.
+        let counts = droplet.tags.iter().filter_map(|tag| Some((tag, *tagged.get(tag)?)));
+        let tag =
+            || counts.min_by_key(|(tag, count)| (*count == 1, *count, *tag)).map(|(tag, _)| GroupId::Tag(tag.clone()));
+        let balancer = balancer.map(|balancer| GroupId::LoadBalancer(balancer.id.clone()));
+        balancer.or_else(|| pool().map(|pool| GroupId::Pool(pool.id.clone()))).or_else(tag).unwrap_or(GroupId::Others)
+    }
+
+    fn build(&self, id: GroupId, listed: &BTreeSet<DropletId>) -> Group {
+        let balancer = self.balancers.iter().find(|it| matches!(&id, GroupId::LoadBalancer(id) if *id == it.id));
+        let pool = self.pools.iter().find(|it| matches!(&id, GroupId::Pool(id) if *id == it.id));
+        let only = id.droplet();
+        let is_member = |droplet: &&Droplet| match &id {
+            _ if only.is_some() => only == Some(droplet.id),
+            GroupId::Account => true,
+            GroupId::LoadBalancer(_) => balancer.is_some_and(|balancer| is_behind(droplet, balancer)),
+            GroupId::Pool(_) => pool.is_some_and(|pool| pool.members.contains_key(&droplet.id)),
+            GroupId::Tag(tag) => droplet.has_tag(tag),
+            GroupId::Others | GroupId::Kubernetes => listed.contains(&droplet.id),
+        };
+        let mut droplets: Vec<&Droplet> = self.droplets.values().filter(is_member).collect();
+        droplets.stable_sort_by_key(|droplet| (droplet.created_at, droplet.id));
+        let name = match &id {
+            _ if only.is_some() => droplets.first().map_or("deleted", |droplet| &droplet.name),
+            GroupId::Account => "account",
+            GroupId::LoadBalancer(id) => balancer.map_or(&id.0, |balancer| &balancer.name),
+            GroupId::Pool(id) => pool.map_or(id, |pool| &pool.name),
+            GroupId::Tag(tag) => tag,
+            GroupId::Others => "Others",
+            GroupId::Kubernetes => "Kubernetes",
+        };
+        let members: Vec<DropletId> = droplets.iter().map(|droplet| droplet.id).collect();
+        let manager = if id == GroupId::Account { None } else { self.manager(&droplets, balancer.is_some()) };
+        Group {
+            name: name.to_owned(),
+            listed: members.iter().copied().filter(|id| listed.contains(id)).collect(),
+            members,
+            balancer: balancer.cloned(),
+            manager: manager.or_else(|| pool.cloned().map(Manager::Pool)),
+            id,
+        }
+    }
+
+    /// A tag such as `production` spans droplets with different managers, so all must agree unless they share a load balancer.
+    fn manager(&self, droplets: &[&Droplet], has_balancer: bool) -> Option<Manager> {
+        let holds = |is_true: &dyn Fn(&&Droplet) -> bool| {
+            droplets.iter().any(is_true) && (has_balancer || droplets.iter().all(is_true))
+        };
+        if holds(&|droplet| is_node(droplet)) {
+            return Some(Manager::Kubernetes);
+        }
+        if let Some(pool) = self.pools.iter().find(|pool| holds(&|droplet| pool.members.contains_key(&droplet.id))) {
+            return Some(Manager::Pool(pool.clone()));
+        }
+        let is_ours = |tag: &String| TagKind::of(tag).is_some_and(|kind| kind.shows(Sign::Managed));
+        let tags = droplets.iter().flat_map(|droplet| &droplet.tags);
+        let presences = tags.filter_map(|tag| match Tag::parse(tag)?.value {
+            TagValue::Presence(presence) => Some(presence),
+            _ => None,
+        });
+        let newest = presences.max_by_key(|it| (it.at, !it.is_on));
+        let host = newest.filter(|presence| presence.is_alive(self.at)).map(|presence| presence.host);
+        holds(&|droplet| droplet.tags.iter().any(is_ours)).then_some(Manager::Dropscale(host))
+    }
+
+    /// Returns the command that makes a cluster of a group, unless something else scales it. Without a common purpose, only the
+    /// selected droplet counts.
+    pub fn init_command(&self, group: &Group, selected: Option<DropletId>) -> Option<String> {
+        if matches!(group.manager, Some(Manager::Pool(_) | Manager::Kubernetes)) {
+            return None;
+        }
+        let is_alike = !matches!(group.id, GroupId::Others | GroupId::Account);
+        let candidates = if is_alike { &group.members[..] } else { selected.as_slice() };
+        let is_clone = |droplet: &Droplet| droplet.tags.iter().any(|tag| owning_cluster(tag).is_some());
+        let base = candidates
+            .iter()
+            .filter_map(|id| self.droplets.get(id))
+            .find(|it| it.status == DropletStatus::Active && !is_clone(it))?;
+        // Names are not unique.
+        let is_unique = self.droplets.values().filter(|other| other.name == base.name).count() == 1;
+        let mut command = format!(
+            "dropscale init --droplet {}",
+            quote(&if is_unique { base.name.clone() } else { base.id.to_string() })
+        );
+        if let Some(balancer) =
+            group.balancer.as_ref().filter(|_| self.balancers.iter().filter(|it| is_behind(base, it)).count() > 1)
+        {
+            command = format!("{command} --load-balancer {}", balancer.id);
+        }
+        Some(command)
+    }
+}
+
+/// Unlike [`LoadBalancer::sends_to`], this includes droplets that are off.
+fn is_behind(droplet: &Droplet, balancer: &LoadBalancer) -> bool {
+    balancer.has(droplet.id) || matches!(&balancer.membership, Membership::ByTag(tag) if droplet.has_tag(tag))
+}
+
+impl GroupId {
+    /// Returns the group of one droplet. This type is released and gets no new variant, and no tag contains `#`.
+    pub(crate) fn of_droplet(id: DropletId) -> Self {
+        Self::Tag(format!("#{id}"))
+    }
+
+    pub(crate) fn droplet(&self) -> Option<DropletId> {
+        let Self::Tag(tag) = self else { return None };
+        tag.strip_prefix('#')?.parse().ok().map(DropletId)
+    }
+
+    fn rank(&self) -> u8 {
+        match self {
+            Self::Account => 0,
+            Self::LoadBalancer(_) => 1,
+            Self::Pool(_) => 2,
+            Self::Tag(_) => 3,
+            Self::Others => 4,
+            Self::Kubernetes => 5,
+        }
+    }
+}
+
+impl Group {
+    /// Says what its droplets have in common, and what scales them.
+    pub fn describe(&self) -> String {
+        let kind = match &self.id {
+            _ if self.balancer.as_ref().is_some_and(LoadBalancer::is_global) => Some("global load balancer".to_owned()),
+            id if id.droplet().is_some() => Some("droplet".to_owned()),
+            GroupId::LoadBalancer(_) => Some("load balancer".to_owned()),
+            GroupId::Tag(_) => Some("tag".to_owned()),
+            GroupId::Others => Some("no load balancer, pool or tag".to_owned()),
+            GroupId::Account | GroupId::Pool(_) | GroupId::Kubernetes => None,
+        };
+        let manager = self.manager.as_ref().map(|manager| match manager {
+            Manager::Pool(pool) => pool.to_string(),
+            Manager::Kubernetes => "nodes of managed Kubernetes".to_owned(),
+            Manager::Dropscale(Some(host)) => format!("scaled by dropscale on {host}"),
+            Manager::Dropscale(None) => "managed by dropscale".to_owned(),
+        });
+        kind.into_iter().chain(manager).collect::<Vec<_>>().join(", ")
+    }
+
+    /// Returns the Autoscale Pool that scales the group.
+    pub fn pool(&self) -> Option<&Pool> {
+        if let Some(Manager::Pool(pool)) = &self.manager { Some(pool) } else { None }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::cluster::{Health, Presence};
+
+    fn resources(tags: &[&[&str]]) -> Resources {
+        let droplet = |(id, tags): (u64, &&[&str])| {
+            let tags = tags.iter().map(|tag| (*tag).to_owned()).collect();
+            (DropletId(id), Droplet { tags, ..Droplet::example(id, &format!("d{id}")) })
+        };
+        Resources { droplets: (0..).zip(tags).map(droplet).collect(), ..Resources::default() }
+    }
+
+    fn balancer(name: &str, members: &[u64]) -> LoadBalancer {
+        let (id, members) = (LoadBalancerId(name.to_owned()), members.iter().copied().map(DropletId).collect());
+        LoadBalancer { id, name: name.to_owned(), members, ..LoadBalancer::example(Membership::ById) }
+    }
+
+    #[test]
+    fn the_tag_of_a_rehearsal_names_no_group() {
+        let groups = resources(&[&["dropscale-rehearsal"], &["dropscale-rehearsal"]]).groups();
+        assert_eq!(groups.into_iter().map(|group| group.id).collect::<Vec<_>>(), [GroupId::Others]);
+    }
+
+    #[test]
+    fn each_droplet_is_listed_once_by_load_balancer_then_pool_then_tag() {
+        let node: &[&str] = &["k8s", "k8s:worker"];
+        let mut all = resources(&[
+            &["prod"],
+            &["prod"],
+            &["prod"],
+            &["prod", "jobs"],
+            &["jobs", "prod", "x"],
+            &["prod"],
+            &["dropscale:protect"],
+            node,
+        ]);
+        all.balancers =
+            vec![balancer("b", &[0, 1]), balancer("a", &[1]), balancer("ingress", &[7]), balancer("idle", &[])];
+        let members = [(DropletId(2), Health::Healthy)].into();
+        all.pools = vec![Pool {
+            id: "1".to_owned(),
+            name: "api".to_owned(),
+            limits: Some((2, 8)),
+            targets: [].into(),
+            members,
+        }];
+        let summary = |group: &Group| {
+            format!(
+                "{} {:?} of {}",
+                group.name,
+                group.listed.iter().map(|id| id.0).collect::<Vec<_>>(),
+                group.members.len()
+            )
+        };
+        let expected = [
+            "a [] of 1",
+            "b [0, 1] of 2",
+            "idle [] of 0",
+            "api [2] of 1",
+            "jobs [3, 4] of 2",
+            "prod [5] of 6",
+            "Others [6] of 1",
+            "Kubernetes [7] of 1",
+        ];
+        assert_eq!(all.groups().iter().map(summary).collect::<Vec<_>>(), expected);
+        let init = |name| all.init_command(&all.find_group(name).unwrap(), None);
+        assert_eq!(init("B").unwrap(), "dropscale init --droplet d0");
+        assert_eq!(init("a").unwrap(), "dropscale init --droplet d1 --load-balancer a");
+        assert_eq!(["api", "kubernetes", "others"].map(init), [None, None, None]);
+        assert_eq!(all.find_group("x").unwrap().members, [DropletId(4)]);
+    }
+
+    #[test]
+    fn a_cluster_of_another_machine_is_recognised_by_its_tags() {
+        let seen = Presence::new(Timestamp::UNIX_EPOCH, true, (1, 5), "bastion").tag("web");
+        let mut all = resources(&[&["web", &seen], &["web", "dropscale:clone:web:web"]]);
+        all.balancers = vec![balancer("lb", &[0, 1])];
+        assert_eq!(all.groups()[0].describe(), "load balancer, scaled by dropscale on bastion");
+        all.at += Presence::EXPIRY * 2;
+        assert_eq!(all.groups()[0].describe(), "load balancer, managed by dropscale");
+    }
+}

@@ -1,0 +1,250 @@
+//! What a cluster costs in the current month: from the invoice as far as that is known, and otherwise from the lifetimes of its droplets.
+
+use std::time::Duration;
+
+use jiff::civil::Date;
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ToSpan};
+use serde::Serialize;
+
+use crate::model::cluster::{
+    ClusterSpec, DropletId, LoadBalancer, LoadBalancerId, Member, Observation, Price, clone_number, elapsed,
+};
+
+/// The price of each node of a regional load balancer. The API does not tell it.
+const LOAD_BALANCER: Price = Price { hourly: 12.0 / 672.0, monthly: 12.0 };
+
+impl LoadBalancer {
+    pub(crate) fn price(&self) -> Option<Price> {
+        let nodes = f64::from(self.nodes);
+        (!self.is_global())
+            .then_some(Price { hourly: LOAD_BALANCER.hourly * nodes, monthly: LOAD_BALANCER.monthly * nodes })
+    }
+}
+
+/// An item of the invoice for the current month. DigitalOcean updates it once a day.
+#[derive(Debug, Clone, PartialEq)]
+pub struct InvoiceItem {
+    /// The droplet, if it is one. It may be deleted by now.
+    pub droplet: Option<DropletId>,
+    /// The UUID of another resource, such as a load balancer.
+    pub uuid: Option<String>,
+    /// What it is, such as `web001 (s-1vcpu-2gb)`.
+    pub description: String,
+    /// The price in US dollars, if known.
+    pub amount: Option<f64>,
+    /// Until when it is included, if known.
+    pub until: Option<Timestamp>,
+}
+
+/// The bill of a cluster for one month, in US dollars.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+pub struct Bill {
+    /// The first day of the month.
+    pub month: Date,
+    /// What it has cost so far.
+    pub so_far: f64,
+    /// What it will have cost at the end of the month if nothing changes.
+    pub forecast: f64,
+    /// False if deleted droplets or prices are unknown, so that it is more.
+    pub is_complete: bool,
+    /// The part for the droplets that exist.
+    pub droplets: BillPart,
+    /// The part for clones that were deleted, if known.
+    pub deleted_droplets: Option<BillPart>,
+    /// The part for the load balancer, if it was found and its cost is known.
+    pub load_balancer: Option<BillPart>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+pub struct BillPart {
+    /// What it has cost so far.
+    pub so_far: f64,
+    /// What it will have cost at the end of the month.
+    pub forecast: f64,
+}
+
+impl BillPart {
+    fn sum(parts: impl Iterator<Item = Self>) -> Self {
+        let (so_far, forecast) = parts.fold((0.0, 0.0), |sum, part| (sum.0 + part.so_far, sum.1 + part.forecast));
+        Self { so_far, forecast }
+    }
+}
+
+/// A month, and what the invoice says about it.
+struct Month<'a> {
+    start: Timestamp,
+    now: Timestamp,
+    end: Timestamp,
+    invoice: &'a [InvoiceItem],
+}
+
+impl Month<'_> {
+    /// Returns what a resource costs until now and until the end of the month.
+    fn charge(
+        &self,
+        is_it: impl Fn(&InvoiceItem) -> bool,
+        created_at: Option<Timestamp>,
+        price: Price,
+    ) -> Option<BillPart> {
+        let items = || self.invoice.iter().filter(|item| is_it(item)).filter_map(|item| item.amount.zip(item.until));
+        let billed: f64 = items().map(|(amount, _)| amount).sum();
+        let from = items().map(|(_, until)| until).max().or(created_at)?.max(self.start);
+        let hours = |until| elapsed(from, until).as_secs_f64() / 3600.0;
+        // The invoice rounds to cents.
+        let cap = price.cap().filter(|cap| billed <= cap + 0.01).unwrap_or(f64::INFINITY);
+        let [so_far, forecast] =
+            [self.now, self.end].map(|until| (billed + price.hourly * hours(until)).min(cap).max(billed));
+        Some(BillPart { so_far, forecast })
+    }
+}
+
+impl Bill {
+    /// Returns the bill for the month of the observation. Without an invoice, deleted droplets are missing. The load balancer
+    /// is assumed to be older than the month.
+    pub fn new(observation: &Observation, spec: &ClusterSpec, invoice: Option<&[InvoiceItem]>) -> Self {
+        Self::calculate(observation, spec, invoice, |_| Some(Timestamp::UNIX_EPOCH))
+    }
+
+    /// Like [`Self::new`], with a function that returns when the load balancer was created.
+    pub(crate) fn calculate(
+        observation: &Observation,
+        spec: &ClusterSpec,
+        invoice: Option<&[InvoiceItem]>,
+        created_at: impl Fn(&LoadBalancerId) -> Option<Timestamp>,
+    ) -> Self {
+        let is_clone = |name: &str| clone_number(&spec.clone_prefix, name).is_some();
+        let was_member = |item: &InvoiceItem| is_clone(item.description.split(' ').next().unwrap_or_default());
+        Self::of_resources(observation, observation.load_balancer.as_slice(), invoice, was_member, created_at)
+    }
+
+    /// Returns the bill for all droplets and load balancers of an account. Other products are missing, so it is never complete.
+    pub(crate) fn of_account(
+        observation: &Observation,
+        balancers: &[LoadBalancer],
+        invoice: Option<&[InvoiceItem]>,
+        created_at: impl Fn(&LoadBalancerId) -> Option<Timestamp>,
+    ) -> Self {
+        let bill = Self::of_resources(observation, balancers, invoice, |item| item.droplet.is_some(), created_at);
+        Self { is_complete: false, ..bill }
+    }
+
+    fn of_resources(
+        observation: &Observation,
+        balancers: &[LoadBalancer],
+        invoice: Option<&[InvoiceItem]>,
+        was_member: impl Fn(&InvoiceItem) -> bool,
+        created_at: impl Fn(&LoadBalancerId) -> Option<Timestamp>,
+    ) -> Self {
+        let now = observation.at;
+        let first = now.to_zoned_datetime(TimeZone::UTC).date().first_of_month();
+        let midnight = |date: Date| date.to_zoned_datetime(TimeZone::UTC).map_or(now, |time| time.timestamp());
+        let end = first.checked_add(1.month()).map_or(now, midnight);
+        let month = Month { start: midnight(first), now, end, invoice: invoice.unwrap_or_default() };
+        let charge = |Member { droplet, .. }: &Member| {
+            month.charge(|item| item.droplet == Some(droplet.id), Some(droplet.created_at), droplet.size.price?)
+        };
+        let existing: Vec<Option<BillPart>> = observation.members.iter().map(charge).collect();
+        let deleted = month.deleted(observation, was_member);
+        let charge = |balancer: &LoadBalancer| {
+            month.charge(|item| item.uuid.as_ref() == Some(&balancer.id.0), created_at(&balancer.id), balancer.price()?)
+        };
+        let balancers: Vec<Option<BillPart>> = balancers.iter().map(charge).collect();
+        let is_complete = invoice.is_some() && existing.iter().chain(&deleted).chain(&balancers).all(Option::is_some);
+        let load_balancer =
+            balancers.iter().any(Option::is_some).then(|| BillPart::sum(balancers.into_iter().flatten()));
+        let droplets = BillPart::sum(existing.into_iter().flatten());
+        let deleted_droplets = invoice.map(|_| BillPart::sum(deleted.into_iter().flatten()));
+        let BillPart { so_far, forecast } =
+            BillPart::sum([Some(droplets), deleted_droplets, load_balancer].into_iter().flatten());
+        Self { month: first, so_far, forecast, is_complete, droplets, deleted_droplets, load_balancer }
+    }
+}
+
+impl Month<'_> {
+    /// Returns the cost of deleted members. Only their names are left, and an item without any ID may be one.
+    fn deleted(&self, observation: &Observation, was_member: impl Fn(&InvoiceItem) -> bool) -> Vec<Option<BillPart>> {
+        let is_deleted = |item: &&InvoiceItem| {
+            was_member(item) && item.droplet.map_or(item.uuid.is_none(), |id| observation.member(id).is_none())
+        };
+        self.invoice
+            .iter()
+            .filter(is_deleted)
+            .map(|item| item.droplet.and(item.amount).map(|so_far| BillPart { so_far, forecast: so_far }))
+            .collect()
+    }
+}
+
+/// The time after which the invoice may have changed.
+pub const INVOICE_INTERVAL: Duration = Duration::from_secs(6 * 3600);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::control::scaling::tests::spec;
+    use crate::model::cluster::{Droplet, Membership, Role};
+
+    fn at(text: &str) -> Timestamp {
+        text.parse().unwrap()
+    }
+
+    /// Two droplets for $12 a month. The second one was created on the 16th.
+    fn observation(now: &str) -> Observation {
+        let droplet = |id, created_at| Droplet { created_at: at(created_at), ..Droplet::example(id, "web001") };
+        let droplets = [droplet(1, "2026-01-01T00:00:00Z"), droplet(2, "2026-11-16T00:00:00Z")];
+        let members = droplets.map(|droplet| Member::new(droplet, Role::Clone, true)).to_vec();
+        Observation { members, ..Observation::empty(at(now)) }
+    }
+
+    fn rounded(bill: Bill) -> (f64, f64, bool) {
+        let cents = |amount: f64| (amount * 100.0).round() / 100.0;
+        (cents(bill.so_far), cents(bill.forecast), bill.is_complete)
+    }
+
+    #[test]
+    fn without_an_invoice_the_lifetimes_of_the_droplets_count() {
+        let bill = Bill::new(&observation("2026-11-16T00:00:00Z"), &spec(), None);
+        assert_eq!(bill.month.to_string(), "2026-11-01");
+        // 360 hours for $0.01786 each. At most 672 hours are charged.
+        assert_eq!(rounded(bill), (6.43, 18.43, false));
+    }
+
+    #[test]
+    fn a_size_may_have_no_monthly_cap() {
+        let mut observation = observation("2026-12-16T00:00:00Z");
+        observation.members.truncate(1);
+        let until = Some(observation.at);
+        let droplet = Some(DropletId(1));
+        let beyond = [InvoiceItem { droplet, uuid: None, description: String::new(), amount: Some(20.0), until }];
+        assert_eq!(rounded(Bill::new(&observation, &spec(), Some(&beyond))), (20.0, 26.86, true));
+        observation.members[0].droplet.size.price = Some(Price { hourly: 1.0, monthly: 730.0 });
+        assert_eq!(rounded(Bill::new(&observation, &spec(), None)), (360.0, 744.0, false));
+    }
+
+    #[test]
+    fn the_invoice_knows_deleted_clones() {
+        let mut observation = observation("2026-11-16T12:00:00Z");
+        observation.load_balancer = Some(LoadBalancer::example(Membership::ById));
+        let item = |droplet: Option<u64>, description: &str, amount| InvoiceItem {
+            droplet: droplet.map(DropletId),
+            uuid: droplet.is_none().then(|| "lb-1".to_owned()),
+            description: description.to_owned(),
+            amount: Some(amount),
+            until: Some(at("2026-11-16T00:00:00Z")),
+        };
+        let invoice = [
+            item(Some(1), "web-base (s-1vcpu-2gb)", 6.0),
+            item(Some(7), "web007 (s-1vcpu-2gb)", 1.5),
+            item(Some(8), "database (s-1vcpu-2gb)", 50.0),
+            item(None, "web-lb", 6.0),
+        ];
+        let bill = Bill::new(&observation, &spec(), Some(&invoice));
+        // Twelve hours of two droplets and the load balancer are not on the invoice yet.
+        assert_eq!(rounded(bill), (14.14, 31.93, true));
+        observation.load_balancer.as_mut().unwrap().nodes = 5;
+        let odd =
+            [InvoiceItem { amount: None, ..invoice[1].clone() }, InvoiceItem { until: None, ..invoice[3].clone() }];
+        let bill = Bill::new(&observation, &spec(), Some(&odd));
+        assert_eq!((bill.load_balancer.unwrap().forecast, bill.is_complete), (60.0, false));
+    }
+}

@@ -1,0 +1,93 @@
+//! Formats counts, lists of names, prices and durations, for every message of the program.
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::util::sort::Sort;
+
+/// Formats a count with its noun: `1 droplet`, `3 droplets`.
+pub fn plural(count: usize, noun: &str) -> String {
+    if count == 1 { format!("1 {noun}") } else { format!("{count} {noun}s") }
+}
+
+/// Lists up to three names in their order, or the first two and the last one: `web146, web147 … web299`.
+pub fn short_list<T, N: fmt::Display>(items: &[T], name: impl Fn(&T) -> N) -> String {
+    let mut names: Vec<String> = items.iter().map(|item| name(item).to_string()).collect();
+    names.stable_sort_by_key(|name| {
+        // Otherwise web1000 would come before web999.
+        let (word, number) = name.split_at(name.trim_end_matches(|c: char| c.is_ascii_digit()).len());
+        format!("{word}{number:0>20}")
+    });
+    match &names[..] {
+        [first, second, _, .., last] => format!("{first}, {second} … {last}"),
+        few => few.join(", "),
+    }
+}
+
+/// Formats a duration in its two largest units: `250ms`, `12s`, `3m 20s`, `5d`.
+pub fn format_duration(duration: Duration) -> String {
+    const UNITS: [(u64, &str); 4] = [(86_400, "d"), (3600, "h"), (60, "m"), (1, "s")];
+    let seconds = duration.as_secs();
+    let Some(largest) = UNITS.iter().position(|(length, _)| seconds >= *length) else {
+        return if duration.is_zero() { "0s".to_owned() } else { format!("{}ms", duration.as_millis()) };
+    };
+    let (length, unit) = UNITS[largest];
+    let text = format!("{}{unit}", seconds / length);
+    match UNITS.get(largest + 1).map(|(smaller, unit)| (seconds % length / smaller, unit)) {
+        Some((rest, unit)) if rest > 0 => format!("{text} {rest}{unit}"),
+        _ => text,
+    }
+}
+
+/// The seconds left of a wait, rounded up: a wait that is not over has at least one.
+pub fn seconds_left(left: Duration) -> u64 {
+    left.as_secs().saturating_add(u64::from(left.subsec_nanos() > 0)).max(1)
+}
+
+/// Formats what is left of a wait, rounded up to a second.
+pub fn format_time_left(left: Duration) -> String {
+    format_duration(Duration::from_secs(seconds_left(left)))
+}
+
+/// Formats dollars: `$6`, `$6.50`, `$1344`.
+pub fn dollars(amount: f64) -> String {
+    let has_cents = amount < 1000.0 && (amount - amount.round()).abs() >= 0.005;
+    if has_cents { format!("${amount:.2}") } else { format!("${amount:.0}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_one_is_singular() {
+        assert_eq!([0, 1, 3].map(|count| plural(count, "droplet")), ["0 droplets", "1 droplet", "3 droplets"]);
+    }
+
+    #[test]
+    fn long_lists_show_the_first_two_and_the_last() {
+        let list = |names: &[&'static str]| short_list(names, |name| *name);
+        assert_eq!(list(&["a", "b", "c"]), "a, b, c");
+        assert_eq!(list(&["a", "b", "c", "d"]), "a, b … d");
+        assert_eq!(list(&[]), "");
+    }
+
+    #[test]
+    fn money_is_short() {
+        assert_eq!([6.0, 6.5, 1344.4].map(dollars), ["$6", "$6.50", "$1344"]);
+    }
+
+    #[test]
+    fn durations_have_at_most_two_units() {
+        let texts = [0, 45, 60, 80, 7800, 7205, 273_600, 432_000].map(|s| format_duration(Duration::from_secs(s)));
+        assert_eq!(texts, ["0s", "45s", "1m", "1m 20s", "2h 10m", "2h", "3d 4h", "5d"]);
+        assert_eq!(format_duration(Duration::from_millis(250)), "250ms");
+    }
+
+    #[test]
+    fn a_wait_has_at_least_one_second_left() {
+        let left = [0, 1, 999, 1000, 1001, 59_900].map(|ms| seconds_left(Duration::from_millis(ms)));
+        assert_eq!(left, [1, 1, 1, 1, 2, 60]);
+        assert_eq!(format_time_left(Duration::from_millis(59_900)), "1m");
+    }
+}

@@ -1,0 +1,220 @@
+//! Which droplets differ from the others, so that the sick one of hundreds is at the top.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::model::cluster::{DropletId, Health, Member, Metric, Observation, elapsed, format_duration};
+use crate::util::sort::Sort;
+
+/// With fewer droplets, none of them is usual.
+const MIN_DROPLETS: usize = 5;
+
+/// The distance from the median, in percentage points and as a multiple of the usual distance.
+const MIN_DISTANCE: f64 = 20.0;
+const MIN_RATIO: f64 = 4.0;
+
+/// The metrics that are compared. All are in percent.
+const METRICS: [Metric; 2] = [Metric::Cpu, Metric::Memory];
+
+/// The droplets that differ from the others.
+pub struct Outliers(BTreeMap<DropletId, Oddity>);
+
+/// Why a droplet stands out.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Oddity {
+    /// It has stopped sending metrics for this time, or has never sent any.
+    Silent(Option<Duration>),
+    /// A metric is far from the median, which comes last.
+    Far(Metric, f64, f64),
+}
+
+/// What is wrong with a droplet.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Symptom {
+    /// It fails its health check.
+    Unhealthy,
+    /// It differs from the others.
+    Odd(Oddity),
+    /// It gets no requests.
+    Detached,
+}
+
+impl fmt::Display for Symptom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unhealthy => f.write_str("it fails its health check"),
+            Self::Odd(oddity) => f.write_str(&oddity.text()),
+            Self::Detached => f.write_str("it is not behind the load balancer"),
+        }
+    }
+}
+
+impl Outliers {
+    /// Compares the droplets at this time.
+    pub fn new(members: &[Member], at: Timestamp, stale_after: Duration) -> Self {
+        Self::find_all(members, at, stale_after, &|member| member.droplet.created_at)
+    }
+
+    /// Like [`Self::new`], but silence counts from the boot.
+    pub(crate) fn of(observation: &Observation, stale_after: Duration) -> Self {
+        Self::find_all(&observation.members, observation.at, stale_after, &|member| observation.booted_at(member))
+    }
+
+    fn find_all(
+        members: &[Member],
+        at: Timestamp,
+        stale_after: Duration,
+        start: &dyn Fn(&Member) -> Timestamp,
+    ) -> Self {
+        let usual: Vec<Usual> = METRICS.into_iter().filter_map(|metric| Usual::new(members, metric)).collect();
+        let odd = |member: &Member| {
+            let silent_since = member.last_sample.unwrap_or_else(|| start(member));
+            let is_silent = member.metrics_fetched_at.is_some() && elapsed(silent_since, at) > stale_after;
+            let silence = Oddity::Silent(member.last_sample.map(|last| elapsed(last, at)));
+            let odd = (is_silent && member.is_sampled).then_some(silence);
+            let odd = odd.or_else(|| usual.iter().find_map(|usual| usual.compare(member)))?;
+            // The first samples of a droplet that is starting mean nothing.
+            member.serves().then_some((member.droplet.id, odd))
+        };
+        Self(members.iter().filter_map(odd).collect())
+    }
+
+    /// Returns why this droplet stands out, if it does.
+    pub fn find(&self, member: &Member) -> Option<Oddity> {
+        self.0.get(&member.droplet.id).copied()
+    }
+
+    /// Returns the worst that is known about a droplet.
+    pub fn symptom(&self, member: &Member) -> Option<Symptom> {
+        match member.health {
+            _ if member.is_unfinished() => None,
+            _ if !member.attached => Some(Symptom::Detached),
+            Health::Unhealthy => Some(Symptom::Unhealthy),
+            _ => self.find(member).map(Symptom::Odd),
+        }
+    }
+
+    /// Sorts droplets by their symptoms. Those without any keep their order, so that a choice of them rarely changes.
+    pub fn sickest_first<'a>(&self, members: &'a [Member]) -> Vec<&'a Member> {
+        let mut members: Vec<&Member> = members.iter().collect();
+        members.stable_sort_by_key(|member| self.rank(member));
+        members
+    }
+
+    /// Returns the lowest number for the worst symptom.
+    pub(crate) fn rank(&self, member: &Member) -> u8 {
+        match self.symptom(member) {
+            Some(Symptom::Unhealthy) => 0,
+            Some(Symptom::Odd(Oddity::Far(_, value, median))) if value > median => 1,
+            Some(Symptom::Odd(_)) => 2,
+            Some(Symptom::Detached) => 3,
+            None => 4,
+        }
+    }
+
+    /// Returns true if no droplet stands out.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+/// What is usual for a metric.
+struct Usual {
+    metric: Metric,
+    median: f64,
+    /// A value is unusual from this distance on.
+    distance: f64,
+}
+
+impl Usual {
+    fn new(members: &[Member], metric: Metric) -> Option<Self> {
+        let mut values: Vec<f64> =
+            members.iter().filter_map(|member| Some(member.readings.get(&metric)?.value)).collect();
+        if values.len() < MIN_DROPLETS {
+            return None;
+        }
+        let middle = median(&mut values);
+        for value in &mut values {
+            *value = (*value - middle).abs();
+        }
+        Some(Self { metric, median: middle, distance: (median(&mut values) * MIN_RATIO).max(MIN_DISTANCE) })
+    }
+
+    fn compare(&self, member: &Member) -> Option<Oddity> {
+        let value = member.readings.get(&self.metric)?.value;
+        ((value - self.median).abs() > self.distance).then_some(Oddity::Far(self.metric, value, self.median))
+    }
+}
+
+impl Oddity {
+    /// Describes it in a few words.
+    pub fn text(self) -> String {
+        match self {
+            Self::Silent(Some(time)) => format!("no metrics for {}", format_duration(time)),
+            Self::Silent(None) => "no metrics".to_owned(),
+            Self::Far(metric, value, median) => {
+                format!("{} {}, others {}", metric.title(), metric.format(value), metric.format(median))
+            }
+        }
+    }
+}
+
+fn median(values: &mut [f64]) -> f64 {
+    let middle = values.len() / 2;
+    *values.select_nth_unstable_by(middle, f64::total_cmp).1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::cluster::{Droplet, Health, Reading, Role};
+
+    const STALE_AFTER: Duration = Duration::from_secs(600);
+
+    fn members(cpu: &[f64]) -> Vec<Member> {
+        let member = |(id, value): (u64, &f64)| {
+            let mut member = Member::new(Droplet::example(id, "web"), Role::Clone, true);
+            member.health = Health::Healthy;
+            member.last_sample = Some(Timestamp::UNIX_EPOCH);
+            member.metrics_fetched_at = member.last_sample;
+            member.readings.insert(Metric::Cpu, Reading { value: *value, at: Timestamp::UNIX_EPOCH });
+            member
+        };
+        (0..).zip(cpu).map(member).collect()
+    }
+
+    fn odd(members: &[Member]) -> Vec<Option<String>> {
+        let outliers = Outliers::new(members, Timestamp::UNIX_EPOCH, STALE_AFTER);
+        members.iter().map(|member| outliers.find(member).map(Oddity::text)).collect()
+    }
+
+    #[test]
+    fn a_droplet_far_from_the_median_stands_out() {
+        let found = odd(&members(&[45.0, 50.0, 97.0, 48.0, 52.0, 9.0]));
+        let expected = [None, None, Some("CPU 97%, others 50%".to_owned()), None, None];
+        assert_eq!((&found[..5], found[5].as_deref()), (&expected[..], Some("CPU 9%, others 50%")));
+        assert_eq!(odd(&members(&[45.0, 50.0, 97.0])), [None, None, None], "three droplets have no usual value");
+        assert_eq!(odd(&members(&[10.0, 30.0, 50.0, 70.0, 90.0])), vec![None; 5], "all of them differ");
+    }
+
+    #[test]
+    fn the_sickest_droplet_comes_first() {
+        let mut members = members(&[45.0, 50.0, 9.0, 97.0, 48.0, 52.0]);
+        (members[1].attached, members[5].health) = (false, Health::Unhealthy);
+        let sorted = Outliers::new(&members, Timestamp::UNIX_EPOCH, STALE_AFTER).sickest_first(&members);
+        assert_eq!(sorted.iter().map(|member| member.droplet.id.0).collect::<Vec<_>>(), [5, 3, 2, 1, 0, 4]);
+    }
+
+    #[test]
+    fn a_silent_droplet_stands_out() {
+        let mut members = members(&[50.0, 50.0, 50.0]);
+        members[1].last_sample = None;
+        (members[2].last_sample, members[2].metrics_fetched_at) = (None, None);
+        let outliers = Outliers::new(&members, Timestamp::from_second(780).unwrap(), STALE_AFTER);
+        let found: Vec<_> = members.iter().map(|member| outliers.find(member).map(Oddity::text)).collect();
+        assert_eq!(found, [Some("no metrics for 13m".to_owned()), Some("no metrics".to_owned()), None]);
+    }
+}

@@ -1,0 +1,139 @@
+//! Which version a cluster uses, and which of its droplets run what.
+
+use crate::model::cluster::{
+    ClusterSpec, DropletId, Image, Member, Observation, Problem, Release, ReleaseRecord, ReleaseState, Role, Tag,
+    TagValue, Version,
+};
+
+impl Observation {
+    /// The new droplets of a release whose predecessors still exist.
+    pub fn replacements(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|m| m.replaces.is_some())
+    }
+
+    /// Returns true for a new droplet of a release until its predecessor starts to leave. Until then, both count as one droplet.
+    pub fn is_extra(&self, member: &Member) -> bool {
+        member.replaces.and_then(|id| self.member(id)).is_some_and(|old| !old.is_draining())
+    }
+
+    /// How many droplets a release may add to the maximum.
+    pub fn extra_places(&self) -> usize {
+        usize::from(self.releasing.is_some() && self.release.as_ref().is_some_and(|release| release.has_extra))
+    }
+
+    /// Returns true if a release has replaced the version of this clone.
+    pub fn is_outdated(&self, member: &Member, spec: &ClusterSpec) -> bool {
+        let in_use = self.release.as_ref().map(|release| &release.in_use);
+        member.role == Role::Clone && in_use.is_some_and(|version| version.is_of(&member.droplet, spec) == Some(false))
+    }
+
+    /// Returns the name of an image, or its id.
+    pub fn image_name(&self, id: u64) -> String {
+        let mut of_members = self.members.iter().filter_map(|member| member.droplet.image.as_ref());
+        let image = self.image(id).or_else(|| of_members.find(|image| image.id == id));
+        image.map_or_else(|| format!("image {id}"), |image| image.name.clone())
+    }
+
+    /// Returns what new clones are created from.
+    pub fn version_in_use(&self, spec: &ClusterSpec) -> Result<Version, Problem> {
+        if let Some(release) = &self.release {
+            return Ok(release.in_use.clone());
+        }
+        let size = spec.clone.size.as_ref().unwrap_or(&self.require_base(spec)?.droplet.size.slug);
+        Ok(Version { image: self.require_snapshot(spec)?.id, size: size.clone() })
+    }
+
+    /// The size of new clones, unless it is that of the base droplet.
+    pub fn clone_size<'a>(&'a self, spec: &'a ClusterSpec) -> Option<&'a String> {
+        self.release.as_ref().map(|release| &release.in_use.size).or(spec.clone.size.as_ref())
+    }
+
+    /// The snapshot with this id, unless it was deleted.
+    pub(crate) fn image(&self, id: u64) -> Option<&Image> {
+        self.snapshot.iter().chain(&self.other_snapshot).chain(&*self.snapshots).find(|image| image.id == id)
+    }
+
+    /// Names a version, with its size if the last release changes that.
+    pub(crate) fn version_name(&self, version: &Version) -> String {
+        let name = self.image_name(version.image);
+        if self.is_resized() { format!("{name} ({})", version.size) } else { name }
+    }
+
+    /// Returns true if the versions of the last release have different sizes.
+    pub(crate) fn is_resized(&self) -> bool {
+        self.release.as_ref().is_some_and(|release| release.in_use.size != release.other.size)
+    }
+
+    /// The record of the last release. For one of an earlier version of dropscale, it is derived.
+    pub(crate) fn release_record(&self) -> Option<ReleaseRecord> {
+        let release = self.release.as_ref()?;
+        let last = self.release_records.last();
+        last.filter(|record| record.belongs_to(release)).cloned().or_else(|| {
+            let images = [&release.in_use, &release.other].into_iter().filter_map(|version| self.image(version.image));
+            let newest = images.filter(|image| self.is_of_base(image)).max_by_key(|image| (image.created_at, image.id));
+            let tags = self.base_member().into_iter().flat_map(|base| &base.droplet.tags);
+            let running = tags.filter_map(|tag| match Tag::parse(tag)?.value {
+                TagValue::Releasing(_, at) => Some(at),
+                _ => None,
+            });
+            let started_at = running.min();
+            let (base_image, origin) = (newest.map(|image| image.id), last.map_or(self.at, |record| record.origin));
+            Some(ReleaseRecord { origin, base_image, ..ReleaseRecord::implied(release, started_at.unwrap_or(self.at)) })
+        })
+    }
+
+    /// The version that was in use before the one that is now.
+    pub(crate) fn previous_version(&self) -> Option<Version> {
+        let release = self.release.as_ref()?;
+        let previous = match release.state {
+            ReleaseState::Accepted if release.other != release.in_use => Some(release.other.clone()),
+            ReleaseState::Accepted | ReleaseState::Trial | ReleaseState::Rejected => self.release_record()?.previous,
+        };
+        previous.filter(|previous| *previous != release.in_use)
+    }
+
+    /// Returns true if a cluster without a release uses the same snapshot with this one.
+    pub(crate) fn is_first_trial(&self, release: &Release) -> bool {
+        release.state == ReleaseState::Trial
+            && self.snapshot.as_ref().is_some_and(|image| image.id == release.in_use.image)
+    }
+
+    /// Returns true if a snapshot was taken from the base droplet.
+    pub(crate) fn is_of_base(&self, image: &Image) -> bool {
+        image.droplet.is_some() && image.droplet == self.base
+    }
+
+    /// The snapshot whose version the base droplet runs. People change it in place, so this is the newest one that was either taken from
+    /// it and released, or that it was built from.
+    pub(crate) fn base_image(&self) -> Option<u64> {
+        let base = &self.base_member()?.droplet;
+        let taken = match self.release_record() {
+            Some(record) => record.base_image.filter(|_| base.created_at.as_second() <= record.at.as_second()),
+            None => self.snapshot.as_ref().filter(|image| self.is_of_base(image)).map(|image| image.id),
+        };
+        let built_from = base.image.as_ref().and_then(|image| self.image(image.id));
+        let is_newer = |image: &&Image| {
+            taken.is_none_or(|id| self.image(id).is_some_and(|taken| taken.created_at < image.created_at))
+        };
+        built_from.filter(is_newer).map(|image| image.id).or(taken)
+    }
+
+    /// The snapshot whose version a droplet runs, if known.
+    pub(crate) fn image_of(&self, member: &Member) -> Option<u64> {
+        if member.role == Role::Base { self.base_image() } else { Some(member.droplet.image.as_ref()?.id) }
+    }
+
+    /// The base droplet, if it gets requests although it does not run the version in use.
+    pub(crate) fn outdated_base(&self) -> Option<&Member> {
+        let in_use = self.release.as_ref()?.in_use.image;
+        self.base_member().filter(|base| base.is_in_rotation() && self.base_image() != Some(in_use))
+    }
+
+    /// The clone that autoscaling keeps, because the base droplet alone would serve another version.
+    pub(crate) fn kept_clone(&self, spec: &ClusterSpec) -> Option<DropletId> {
+        self.outdated_base()?;
+        let is_current = |member: &&Member| member.role == Role::Clone && !self.is_outdated(member, spec);
+        // A protected one stays anyway.
+        self.serving().filter(is_current).min_by_key(|clone| !clone.droplet.is_protected(spec)).map(|it| it.droplet.id)
+    }
+}

@@ -1,0 +1,33 @@
+//! Cloud firewalls. A firewall that lists the base droplet by its id does not protect clones.
+
+use serde::Serialize;
+
+use crate::model::cluster::{ClusterSpec, Droplet, DropletId, LoadBalancer};
+
+/// A cloud firewall. It protects the droplets that it lists, and those with one of its tags.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Firewall {
+    pub id: String,
+    pub name: String,
+    pub droplets: Vec<DropletId>,
+    pub tags: Vec<String>,
+    /// The tags that its rules allow as sources or destinations.
+    #[serde(skip)]
+    pub rule_tags: Vec<String>,
+}
+
+impl Firewall {
+    /// Returns true if it protects this droplet.
+    pub fn covers(&self, droplet: &Droplet) -> bool {
+        self.droplets.contains(&droplet.id) || self.tags.iter().any(|tag| droplet.has_tag(tag))
+    }
+
+    /// Returns true if it protects every clone until the clone is deleted. Clones leave some load balancers by losing the tag that the
+    /// load balancer selects.
+    pub fn covers_clones(&self, spec: &ClusterSpec, balancer: Option<&LoadBalancer>) -> bool {
+        let is_lost = |tag: &String| balancer.is_some_and(|balancer| balancer.selects(tag));
+        let tags = spec.clone.extra_tags.iter().chain([&spec.tag]).filter(|tag| !is_lost(tag)).cloned();
+        let mut kept = tags.chain([spec.ownership_tag()]);
+        kept.any(|tag| self.tags.iter().any(|own| own.eq_ignore_ascii_case(&tag)))
+    }
+}

@@ -1,0 +1,143 @@
+//! The load balancer of a cluster.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use crate::model::cluster::{Droplet, DropletId, DropletStatus};
+
+/// The most droplets that a load balancer can list by id. More need a tag.
+pub const MAX_MEMBERS_BY_ID: usize = 10;
+
+/// The API's id of a load balancer, a UUID.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
+#[serde(transparent)]
+pub struct LoadBalancerId(pub String);
+
+impl fmt::Display for LoadBalancerId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// The way a load balancer selects its droplets.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Membership {
+    /// Droplets are added and removed by id.
+    ById,
+    /// All droplets with this tag belong to it. The API rejects ids.
+    ByTag(String),
+}
+
+/// The request by which a load balancer checks the health of its droplets.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct HealthCheck {
+    /// `http`, `https` or `tcp`.
+    pub protocol: String,
+    /// The port on the droplets.
+    pub port: u16,
+    /// The path that must answer with status 200, without meaning for `tcp`.
+    pub path: String,
+}
+
+impl HealthCheck {
+    /// Returns the checked address on a droplet, such as `http://localhost:80/`.
+    pub fn url(&self, host: &str) -> String {
+        let path = if self.protocol == "tcp" { "" } else { &self.path };
+        format!("{}://{host}:{}{path}", self.protocol, self.port)
+    }
+}
+
+/// The result of the load balancer's health check of a droplet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Health {
+    /// The check succeeds.
+    Healthy,
+    /// The check fails.
+    Unhealthy,
+    /// There is no recent result.
+    Unknown,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct LoadBalancer {
+    pub id: LoadBalancerId,
+    pub name: String,
+    /// The API's `status`: `new`, `active` or `errored`.
+    pub status: String,
+    /// Its public address, if it has one yet.
+    pub ip: Option<String>,
+    /// The slug of its region.
+    pub region: String,
+    /// The id of its VPC.
+    pub vpc: Option<String>,
+    /// The UUID of its project.
+    pub project: Option<String>,
+    /// The way it selects its droplets.
+    pub membership: Membership,
+    /// How it checks the health of its droplets.
+    pub health_check: Option<Box<HealthCheck>>,
+    /// Whether it forwards HTTP. One that only forwards TCP or UDP cannot measure requests and response times.
+    pub forwards_http: bool,
+    /// How long it lets a request take, if known.
+    #[serde(skip)]
+    pub request_timeout: Option<std::time::Duration>,
+    /// The number of nodes. The price is per node.
+    pub nodes: u32,
+    /// Its droplets, also if they are selected by tag.
+    pub members: Vec<DropletId>,
+}
+
+impl LoadBalancer {
+    /// An active load balancer without droplets, for tests.
+    #[doc(hidden)]
+    pub fn example(membership: Membership) -> Self {
+        Self {
+            id: LoadBalancerId("lb-1".to_owned()),
+            name: "web-lb".to_owned(),
+            status: "active".to_owned(),
+            ip: None,
+            region: "nyc3".to_owned(),
+            vpc: None,
+            project: None,
+            membership,
+            health_check: None,
+            forwards_http: true,
+            request_timeout: None,
+            nodes: 1,
+            members: Vec::new(),
+        }
+    }
+
+    /// Returns the command that makes its health check on a droplet.
+    pub fn health_check_command(&self, droplet: &Droplet) -> String {
+        let check = self.health_check.as_ref();
+        let url = check.map_or_else(|| "http://localhost/".to_owned(), |check| check.url("localhost"));
+        droplet.run_command(&format!("curl -i {}", shell_words::quote(&url)))
+    }
+
+    /// Returns true if it has no region. Its targets can be other load balancers instead of droplets.
+    pub(crate) fn is_global(&self) -> bool {
+        self.region.is_empty()
+    }
+
+    /// Returns true if it lists this droplet.
+    pub fn has(&self, id: DropletId) -> bool {
+        self.members.contains(&id)
+    }
+
+    /// Returns true if it selects droplets by this tag.
+    pub fn selects(&self, tag: &str) -> bool {
+        matches!(&self.membership, Membership::ByTag(by) if by.eq_ignore_ascii_case(tag))
+    }
+
+    /// Returns true if it sends requests to this droplet. A droplet's own tags are newer than the list of ids.
+    pub fn sends_to(&self, droplet: &Droplet) -> bool {
+        match &self.membership {
+            Membership::ById => self.has(droplet.id),
+            Membership::ByTag(tag) => droplet.has_tag(tag) && droplet.status == DropletStatus::Active,
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! The machines that scale a cluster. Each keeps one tag on the base droplet, so that all others know about it. Earlier releases ignore
+//! the tag.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::fields::{host_label, parse_unix_seconds};
+use crate::model::cluster::{Tag, TagValue, elapsed};
+
+/// A machine that scales a cluster, or did.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Presence {
+    /// When it was last seen, by the server's clock.
+    pub at: Timestamp,
+    /// False if it has stopped.
+    pub is_on: bool,
+    /// Its minimum.
+    pub min: usize,
+    /// Its maximum.
+    pub max: usize,
+    pub host: String,
+}
+
+impl Presence {
+    /// How often a machine renews its tag.
+    pub const INTERVAL: Duration = Duration::from_secs(20 * 60);
+    /// A machine that has not renewed its tag for this long has died.
+    pub const EXPIRY: Duration = Duration::from_secs(45 * 60);
+
+    /// The presence of the machine with this name.
+    pub fn new(at: Timestamp, is_on: bool, (min, max): (usize, usize), host: &str) -> Self {
+        let at = Timestamp::from_second(at.as_second()).unwrap_or(at);
+        Self { at, is_on, min, max, host: host_label(host) }
+    }
+
+    /// Parses a tag that belongs to this clone prefix.
+    pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
+        if let TagValue::Presence(presence) = Tag::of(prefix, tag)?.value { Some(presence) } else { None }
+    }
+
+    pub(super) fn from_fields(fields: &str) -> Option<Self> {
+        let mut parts = fields.split(':');
+        let at = parse_unix_seconds(parts.next()?)?;
+        let is_on = match parts.next()? {
+            "on" => true,
+            "off" => false,
+            _ => return None,
+        };
+        let (min, max) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let host = parts.next()?.to_owned();
+        parts.next().is_none().then_some(Self { at, is_on, min, max, host })
+    }
+
+    pub fn tag(&self, prefix: &str) -> String {
+        let Self { at, is_on, min, max, host } = self;
+        let state = if *is_on { "on" } else { "off" };
+        format!("dropscale-seen:{prefix}:{}:{state}:{min}:{max}:{host}", at.as_second())
+    }
+
+    /// Returns true if the machine scales the cluster.
+    pub fn is_alive(&self, now: Timestamp) -> bool {
+        self.is_on && elapsed(self.at, now) < Self::EXPIRY
+    }
+
+    /// Returns true if this needs no new tag: another one says the same, and was written recently.
+    pub fn is_covered_by(&self, other: &Self) -> bool {
+        let is_recent = elapsed(other.at, self.at) < Self::INTERVAL;
+        (is_recent || !self.is_on) && Self { at: other.at, ..self.clone() } == *other
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_machine_is_known_by_its_tag() {
+        let at = |second: i64| Timestamp::from_second(1_763_935_200 + second).unwrap();
+        let presence = Presence::new(at(0), true, (2, 12), "Bastion_2.example.com");
+        let tag = presence.tag("web");
+        assert_eq!(tag, "dropscale-seen:web:1763935200:on:2:12:bastion2");
+        assert_eq!(Presence::parse("web", &tag), Some(presence.clone()));
+        assert_eq!((Presence::parse("we", &tag), Presence::parse("web", &format!("{tag}:x"))), (None, None));
+        assert!(presence.is_alive(at(2_000)) && !presence.is_alive(at(2_700)));
+        let later = |second, is_on| Presence { at: at(second), is_on, ..presence.clone() };
+        assert!(later(1_000, true).is_covered_by(&presence));
+        assert!(!later(1_200, true).is_covered_by(&presence), "it is renewed");
+        assert!(!later(1, false).is_covered_by(&presence), "it has stopped");
+        assert!(later(90_000, false).is_covered_by(&later(1, false)), "what has stopped is not renewed");
+    }
+}

@@ -1,0 +1,200 @@
+//! Scaling records: what scaled the cluster, when and why. Each scaling has one tag, so that a new machine knows about it, too.
+//! Clones get it in their create request. A removal only creates it in the account. Earlier versions ignore the tag.
+
+use std::fmt;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::{Serialize, Serializer};
+
+use super::fields::{host_label, parse_unix_seconds};
+use crate::model::cluster::{Busy, Metric, Tag, TagValue, elapsed};
+use crate::util::sort::Sort;
+
+/// Older entries are deleted.
+const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
+const MAX_ENTRIES: usize = 100;
+
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct ScalingRecord {
+    /// When it started, by the server's clock.
+    pub at: Timestamp,
+    /// How many droplets there were.
+    pub from: usize,
+    /// How many there should be afterwards.
+    pub to: usize,
+    pub reason: RecordedReason,
+    /// The machine that did it.
+    pub host: String,
+}
+
+/// The reason for a scaling, in a few characters.
+#[derive(Debug, Clone, PartialEq)]
+pub enum RecordedReason {
+    /// The value of a metric and its target: `cpu-84-60`.
+    Target(Metric, f64, f64),
+    /// The value of a metric and the threshold that it has crossed: `cpu-84-limit-70`.
+    Threshold(Metric, f64, f64),
+    /// Something else, in one word. A later version may know more of them.
+    Word(String),
+}
+
+/// The words that this version writes, and what they mean.
+const WORDS: [(&str, &str); 9] = [
+    ("manual", "requested by hand"),
+    ("release", "a new version was released"),
+    ("calm", "all metrics are beyond their scale-down thresholds"),
+    ("forecast", "usually needed at this time"),
+    ("surge", "a sudden rise of the CPU usage"),
+    ("minimum", "below the minimum"),
+    ("maximum", "above the maximum"),
+    ("unhealthy", "a clone failed its health check"),
+    ("other", "unknown reason"),
+];
+
+impl RecordedReason {
+    /// A reason in one of the known words.
+    pub fn word(word: &str) -> Self {
+        debug_assert!(WORDS.iter().any(|(known, _)| *known == word), "{word}");
+        Self::Word(word.to_owned())
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let number = |text: &str| text.replace('_', ".").parse().ok().filter(|value: &f64| value.is_finite());
+        let parts: Vec<&str> = text.split('-').collect();
+        let metric = parts.first().and_then(|key| Metric::from_key(key));
+        Some(match (metric, &parts[1..]) {
+            (Some(metric), [value, target]) => Self::Target(metric, number(value)?, number(target)?),
+            (Some(metric), [value, "limit", limit]) => Self::Threshold(metric, number(value)?, number(limit)?),
+            _ => Self::Word(text.to_owned()),
+        })
+    }
+
+    fn code(&self) -> String {
+        // Tags cannot contain a decimal point.
+        let number = |value: &f64| ((value * 100.0).round() / 100.0).to_string().replace('.', "_").replace('-', "");
+        match self {
+            Self::Target(metric, value, target) => format!("{}-{}-{}", metric.key(), number(value), number(target)),
+            Self::Threshold(metric, value, limit) => {
+                format!("{}-{}-limit-{}", metric.key(), number(value), number(limit))
+            }
+            Self::Word(word) => word.clone(),
+        }
+    }
+}
+
+impl fmt::Display for RecordedReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Target(metric, value, target) => {
+                write!(f, "{} {}, target {}", metric.title(), metric.format(*value), metric.format(*target))
+            }
+            Self::Threshold(metric, value, limit) => {
+                let side = if metric.busy() == Busy::High { "above" } else { "below" };
+                write!(f, "{} {} is {side} {}", metric.title(), metric.format(*value), metric.format(*limit))
+            }
+            Self::Word(word) => match WORDS.iter().find(|(known, _)| known == word) {
+                Some((_, text)) => f.write_str(text),
+                None => match word.split('-').collect::<Vec<_>>()[..] {
+                    // A user's metric, which another configuration may not have.
+                    [name, value, target] if target.starts_with(|c: char| c.is_ascii_digit()) => {
+                        write!(f, "{name} {}, target {}", value.replace('_', "."), target.replace('_', "."))
+                    }
+                    _ => f.write_str(&word.replace('-', " ")),
+                },
+            },
+        }
+    }
+}
+
+impl Serialize for RecordedReason {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl ScalingRecord {
+    /// An entry of the machine with this name.
+    pub fn new(at: Timestamp, (from, to): (usize, usize), reason: RecordedReason, host: &str) -> Self {
+        Self { at, from, to, reason, host: host_label(host) }
+    }
+
+    /// Parses a tag that belongs to this clone prefix.
+    pub fn parse(prefix: &str, tag: &str) -> Option<Self> {
+        if let TagValue::ScalingRecord(record) = Tag::of(prefix, tag)?.value { Some(record) } else { None }
+    }
+
+    pub(super) fn from_fields(fields: &str) -> Option<Self> {
+        let mut parts = fields.split(':');
+        let at = parse_unix_seconds(parts.next()?)?;
+        let (from, to) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let (reason, host) = (RecordedReason::parse(parts.next()?)?, parts.next()?.to_owned());
+        parts.next().is_none().then_some(Self { at, from, to, reason, host })
+    }
+
+    /// Parses all tags that belong to this clone prefix, the newest entry last.
+    pub fn parse_all<'a>(prefix: &str, tags: impl IntoIterator<Item = &'a str>) -> Vec<Self> {
+        let mut entries: Vec<Self> = tags.into_iter().filter_map(|tag| Self::parse(prefix, tag)).collect();
+        entries.stable_sort_by_key(|entry| entry.at);
+        entries
+    }
+
+    pub fn tag(&self, prefix: &str) -> String {
+        let Self { at, from, to, reason, host } = self;
+        format!("dropscale-log:{prefix}:{}:{from}:{to}:{}:{host}", at.as_second(), reason.code())
+    }
+
+    /// Returns the entries that are no longer needed. The newest one comes last.
+    pub fn expired(entries: &[Self], now: Timestamp) -> &[Self] {
+        let old = entries.partition_point(|entry| elapsed(entry.at, now) > KEPT_FOR);
+        &entries[..old.max(entries.len().saturating_sub(MAX_ENTRIES))]
+    }
+}
+
+impl fmt::Display for ScalingRecord {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} → {}: {} ({})", self.from, self.to, self.reason, self.host)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entry(second: i64, reason: RecordedReason) -> ScalingRecord {
+        ScalingRecord::new(
+            Timestamp::from_second(1_763_935_200 + second).unwrap(),
+            (3, 6),
+            reason,
+            "Bastion-2.example.com",
+        )
+    }
+
+    #[test]
+    fn reasons_are_read_from_the_tag() {
+        let at_target = RecordedReason::Target(Metric::Cpu, 84.3, 60.0);
+        assert_eq!(entry(0, at_target).tag("web"), "dropscale-log:web:1763935200:3:6:cpu-84_3-60:bastion-2");
+        for (reason, text) in [
+            (RecordedReason::Target(Metric::Load, 0.84, 0.6), "Load per vCPU 0.84, target 0.60"),
+            (RecordedReason::Threshold(Metric::FreeMemory, 500.0, 800.0), "Free memory 500 MB is below 800 MB"),
+            (RecordedReason::word("manual"), "requested by hand"),
+            (RecordedReason::Word("full-moon".to_owned()), "full moon"),
+        ] {
+            let entry = entry(0, reason);
+            let read = ScalingRecord::parse("web", &entry.tag("web")).unwrap();
+            assert_eq!(read, entry);
+            assert_eq!(read.to_string(), format!("3 → 6: {text} (bastion-2)"));
+        }
+        assert_eq!(ScalingRecord::parse("we", &entry(0, RecordedReason::word("manual")).tag("web")), None);
+    }
+
+    #[test]
+    fn a_week_is_kept_but_at_most_a_hundred_entries() {
+        let entries = |count: i64, step: i64| {
+            (0..count).map(|number| entry(number * step, RecordedReason::word("calm"))).collect::<Vec<_>>()
+        };
+        let now = |second: i64| Timestamp::from_second(1_763_935_200 + second).unwrap();
+        assert_eq!(ScalingRecord::expired(&entries(9, 86_400), now(8 * 86_400)).len(), 1);
+        assert_eq!(ScalingRecord::expired(&entries(130, 60), now(130 * 60)).len(), 30);
+    }
+}

@@ -1,0 +1,432 @@
+//! The table of all tags. The parser, the clean-up, `adopt`, `init --undo` and `docs/tags.md` follow from it.
+
+use std::time::Duration;
+
+use super::fields::parse_unix_seconds;
+use super::kind::{Carrier, Remover, Sign, TagKind, TagScope};
+use super::preparation;
+use super::tag::TagValue;
+use crate::model::cluster::releases::release::{replaces_from_fields, running_from_fields};
+use crate::model::cluster::{
+    Backoff, Lock, Marker, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord, TemporaryLimits,
+};
+
+/// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag follows.
+pub(crate) const SERVING: &str = "dropscale-serving:";
+
+/// A droplet with this tag is outside the load balancer for a while, and has to be put back.
+pub(crate) const ROLLING_TAG: &str = "dropscale-rolling";
+
+/// A droplet with this tag is being rebooted, and has to end up on and in service.
+pub(crate) const REBOOTING_TAG: &str = "dropscale-rebooting";
+
+/// The drain command of this clone failed when it last ran.
+pub(crate) const DRAIN_FAILED_TAG: &str = "dropscale-drain-failed";
+
+/// `clone.prepare` has not succeeded on this clone yet.
+pub(crate) const UNPREPARED_TAG: &str = "dropscale:unprepared";
+
+/// The clone of a rehearsal gets it, to measure how soon it appears.
+pub(crate) const REHEARSAL_TAG: &str = "dropscale-rehearsal";
+
+/// A droplet with this tag is never removed.
+pub const PROTECT_TAG: &str = "dropscale:protect";
+
+/// A clone with this tag was taken out of the load balancer by a person, and is protected until it is put back. Earlier releases ignore it.
+pub const DETACHED_TAG: &str = "dropscale-detached";
+
+/// The tag of a base droplet that a release has taken out of the load balancer.
+pub(crate) const RETIRED_TAG: &str = "dropscale-retired";
+
+/// The first row that can read a tag counts, so the backoff of a release precedes that of the cluster.
+pub(super) const SECTIONS: &[(&str, &[TagKind])] = &[
+    ("Membership", MEMBERSHIP),
+    ("Operations", OPERATIONS),
+    ("Releases", RELEASES),
+    ("Autoscaling", AUTOSCALING),
+    ("Records", RECORDS),
+];
+
+const MEMBERSHIP: &[TagKind] = &[
+    TagKind {
+        start: "dropscale:clone:",
+        scope: TagScope::Clones,
+        fields: "<cluster tag>:<prefix>",
+        read: |fields| fields.rsplit_once(':').map(|(cluster, prefix)| TagValue::Ownership { cluster, prefix }),
+        carrier: Carrier::Clone,
+        meaning: "The ownership tag: dropscale created or adopted the droplet, and may remove it",
+        end: "never",
+        removers: &[Remover::Undo],
+        signs: &[Sign::Managed],
+    },
+    TagKind {
+        start: PROTECT_TAG,
+        scope: TagScope::Droplet,
+        fields: "",
+        read: |_| Some(TagValue::Flag),
+        carrier: Carrier::Any,
+        meaning: "The protection tag: the droplet is never removed",
+        end: "never, unless it came with the detached or adding tag",
+        removers: &[Remover::Person],
+        signs: &[],
+    },
+    TagKind {
+        start: SERVING,
+        scope: TagScope::ClusterTag,
+        fields: "<cluster tag>",
+        read: |_| Some(TagValue::Flag),
+        carrier: Carrier::BaseOrClone,
+        meaning: "The serving tag: a load balancer from `init` sends it requests",
+        end: "when it leaves the load balancer",
+        removers: &[Remover::Person, Remover::Undo],
+        signs: &[Sign::Managed],
+    },
+    TagKind {
+        start: DETACHED_TAG,
+        scope: TagScope::Droplet,
+        fields: "",
+        read: |_| Some(TagValue::Flag),
+        carrier: Carrier::Clone,
+        meaning: "`detach` took it out and protected it",
+        end: "with `attach`",
+        removers: &[],
+        signs: &[],
+    },
+];
+
+const OPERATIONS: &[TagKind] = &[
+    TagKind {
+        start: "dropscale:claim:",
+        scope: TagScope::Prefix,
+        fields: "<time>:<nonce><host in hex>",
+        read: |fields| Lock::from_fields(fields).map(TagValue::Lock),
+        carrier: Carrier::Base,
+        meaning: "The lock",
+        end: "with the operation, or after 5 minutes without renewal",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[Sign::Base],
+    },
+    TagKind {
+        start: "scaling-",
+        scope: TagScope::MarkerPrefix,
+        fields: "<time>",
+        read: |fields| parse_unix_seconds(fields).map(|at| TagValue::Marker(Marker { at })),
+        carrier: Carrier::Base,
+        meaning: "The marker of `scale.go`. It starts the cooldown",
+        end: "after the cooldown and `metrics_window`",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[Sign::Base],
+    },
+    TagKind {
+        start: "dropscale:pending:",
+        scope: TagScope::Droplet,
+        fields: "<time>:<nonce>",
+        read: |fields| OperationTag::from_fields(fields).map(TagValue::Pending),
+        carrier: Carrier::Clone,
+        meaning: "It is being added",
+        end: "when it serves, or is deleted",
+        removers: &[Remover::Adopt, Remover::CleanUp],
+        signs: &[],
+    },
+    TagKind {
+        start: "dropscale:adding:",
+        scope: TagScope::Droplet,
+        fields: "<time>:<nonce>",
+        read: |fields| OperationTag::from_fields(fields).map(TagValue::Adding),
+        carrier: Carrier::Clone,
+        meaning: "It is being added, and DigitalOcean is still restoring its snapshot",
+        end: "when an operation continues with it",
+        removers: &[Remover::Adopt, Remover::CleanUp],
+        signs: &[],
+    },
+    TagKind {
+        start: preparation::START,
+        scope: TagScope::Prefix,
+        fields: "<seconds>",
+        read: |fields| {
+            fields.parse().ok().map(|seconds: u16| TagValue::Preparation(Duration::from_secs(seconds.into())))
+        },
+        carrier: Carrier::Base,
+        meaning: "New clones need [`clone.prepare`](hooks.md#preparing-new-droplets), which takes this long. Machines without \
+                  the setting change nothing",
+        end: "never. A newly measured time replaces it",
+        removers: &[Remover::Person, Remover::Undo],
+        signs: &[],
+    },
+    TagKind {
+        start: UNPREPARED_TAG,
+        scope: TagScope::Droplet,
+        fields: "",
+        read: |_| Some(TagValue::Flag),
+        carrier: Carrier::Clone,
+        meaning: "It must not get requests yet",
+        end: "when `clone.prepare` has succeeded",
+        removers: &[Remover::Person],
+        signs: &[],
+    },
+    TagKind {
+        start: "dropscale-preparing:",
+        scope: TagScope::Droplet,
+        fields: "<time>:<nonce>",
+        read: |fields| OperationTag::from_fields(fields).map(TagValue::Preparing),
+        carrier: Carrier::Clone,
+        meaning: "`clone.prepare` may be running on this worker. It only drains once the droplet says that it is not",
+        end: "when the end of every run is known",
+        removers: &[Remover::CleanUp],
+        signs: &[],
+    },
+    TagKind {
+        start: "dropscale:draining:",
+        scope: TagScope::Droplet,
+        fields: "<time>:<nonce>",
+        read: |fields| OperationTag::from_fields(fields).map(TagValue::Draining),
+        carrier: Carrier::Clone,
+        meaning: "It is being removed",
+        end: "when it is deleted, or kept after all",
+        removers: &[Remover::Adopt, Remover::CleanUp],
+        signs: &[],
+    },
+    TagKind {
+        start: "dropscale:finishing:",
+        scope: TagScope::Droplet,
+        fields: "<time>:<nonce>",
+        read: |fields| OperationTag::from_fields(fields).map(TagValue::Finishing),
+        carrier: Carrier::Clone,
+        meaning: "It [finishes its jobs](workers.md#draining). Once it is idle, it also gets a draining tag with \
+                  the same nonce, and with the time 0 if it was off",
+        end: "when it is deleted",
+        removers: &[Remover::Person, Remover::Adopt, Remover::CleanUp],
+        signs: &[],
+    },
+    TagKind {
+        start: "dropscale-check:",
+        scope: TagScope::Droplet,
+        fields: "<time>:<nonce>",
+        read: |fields| OperationTag::from_fields(fields).map(TagValue::LastCheck),
+        carrier: Carrier::Clone,
+        meaning: "A response that shows it is new enough for the [last check of a \
+                  removal](late-api.md#keeping-a-clone)",
+        end: "after that check",
+        removers: &[Remover::CleanUp],
+        signs: &[],
+    },
+    TagKind {
+        start: DRAIN_FAILED_TAG,
+        scope: TagScope::Droplet,
+        fields: "",
+        read: |_| Some(TagValue::Flag),
+        carrier: Carrier::Clone,
+        meaning: "`clone.drain` failed when it last ran",
+        end: "when the command works again",
+        removers: &[Remover::Adopt, Remover::CleanUp],
+        signs: &[],
+    },
+    TagKind {
+        start: "dropscale:leaving:",
+        scope: TagScope::ClusterTag,
+        fields: "<cluster tag>",
+        read: |_| Some(TagValue::Leaving),
+        carrier: Carrier::Clone,
+        meaning: "It is being removed. Only read, since old builds wrote it",
+        end: "when it is deleted",
+        removers: &[Remover::Adopt, Remover::Undo],
+        signs: &[],
+    },
+    TagKind {
+        start: ROLLING_TAG,
+        scope: TagScope::Droplet,
+        fields: "",
+        read: |_| Some(TagValue::Flag),
+        carrier: Carrier::BaseOrClone,
+        meaning: "`reboot` or `run --rolling` took it out, and it has to be put back",
+        end: "when it is back",
+        removers: &[],
+        signs: &[],
+    },
+    TagKind {
+        start: REBOOTING_TAG,
+        scope: TagScope::Droplet,
+        fields: "",
+        read: |_| Some(TagValue::Flag),
+        carrier: Carrier::BaseOrClone,
+        meaning: "It is being rebooted, and has to end up on and in service",
+        end: "when it is back",
+        removers: &[],
+        signs: &[],
+    },
+    TagKind {
+        start: REHEARSAL_TAG,
+        scope: TagScope::Droplet,
+        fields: "",
+        read: |_| Some(TagValue::Flag),
+        carrier: Carrier::Clone,
+        meaning: "`doctor --rehearse --report` measures how soon it appears",
+        end: "with that run, or the next one",
+        removers: &[],
+        signs: &[],
+    },
+    TagKind {
+        start: "dropscale:power-on:",
+        scope: TagScope::Droplet,
+        fields: "<droplet ID>",
+        read: |fields| fields.parse().is_ok_and(|id: u64| id.to_string() == fields).then_some(TagValue::Flag),
+        carrier: Carrier::Base,
+        meaning: "`init` powered it off for a snapshot, and has to power it on",
+        end: "when it is on",
+        removers: &[],
+        signs: &[],
+    },
+];
+
+const RELEASES: &[TagKind] = &[
+    TagKind {
+        start: "dropscale-release:",
+        scope: TagScope::Prefix,
+        fields: "<number>:<state>:<version>:<version>[:extra]",
+        read: |fields| Release::from_fields(fields).map(TagValue::Release),
+        carrier: Carrier::Base,
+        meaning: "The version in use and the other one. The state is `trial`, `accepted` or `rejected`",
+        end: "with a higher number",
+        removers: &[Remover::Undo],
+        signs: &[Sign::Base, Sign::Lasting],
+    },
+    TagKind {
+        start: "dropscale:deploying:",
+        scope: TagScope::Prefix,
+        fields: "<number>:<time>",
+        read: |fields| running_from_fields(fields).map(|(number, at)| TagValue::Releasing(number, at)),
+        carrier: Carrier::Base,
+        meaning: "A release is running",
+        end: "with the release",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[Sign::Base, Sign::Lasting],
+    },
+    TagKind {
+        start: "dropscale:renewing:",
+        scope: TagScope::Prefix,
+        fields: "<number>:<time>",
+        read: |fields| running_from_fields(fields).map(|(number, at)| TagValue::Releasing(number, at)),
+        carrier: Carrier::Base,
+        meaning: "The same, for `deploy --renew`",
+        end: "with the release",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[Sign::Base, Sign::Lasting],
+    },
+    TagKind {
+        start: "dropscale:releasing:",
+        scope: TagScope::Prefix,
+        fields: "<number>:<time>",
+        read: |fields| running_from_fields(fields).map(|(number, at)| TagValue::Releasing(number, at)),
+        carrier: Carrier::Base,
+        meaning: "The same, from an old build that keeps no release record",
+        end: "with the release",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[Sign::Base, Sign::Lasting],
+    },
+    TagKind {
+        start: "dropscale:backoff:",
+        scope: TagScope::ReleasePrefix,
+        fields: "<until>:<failures>:<class>",
+        read: |fields| Backoff::from_fields(fields).map(TagValue::ReleaseBackoff),
+        carrier: Carrier::Base,
+        meaning: "Steps of the release have failed. This does not delay scaling",
+        end: "at `<until>`, or with the release",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[],
+    },
+    TagKind {
+        start: "dropscale-replaces:",
+        scope: TagScope::Droplet,
+        fields: "<droplet ID>:<time>",
+        read: |fields| replaces_from_fields(fields).map(|(droplet, at)| TagValue::Replaces(droplet, at)),
+        carrier: Carrier::Clone,
+        meaning: "It takes the place of this droplet",
+        end: "with the release at the latest",
+        removers: &[Remover::Adopt, Remover::CleanUp],
+        signs: &[],
+    },
+    TagKind {
+        start: RETIRED_TAG,
+        scope: TagScope::Droplet,
+        fields: "",
+        read: |_| Some(TagValue::Flag),
+        carrier: Carrier::Base,
+        meaning: "A release took it out of the load balancer",
+        end: "when it is back",
+        removers: &[],
+        signs: &[],
+    },
+];
+
+const AUTOSCALING: &[TagKind] = &[
+    TagKind {
+        start: "dropscale:pause:",
+        scope: TagScope::Prefix,
+        fields: "<until>",
+        read: |fields| parse_unix_seconds(fields).map(|until| TagValue::Pause(Pause { until })),
+        carrier: Carrier::Base,
+        meaning: "Autoscaling is paused",
+        end: "at `<until>`, or with `resume`",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[Sign::Base, Sign::Lasting],
+    },
+    TagKind {
+        start: "dropscale:limits:",
+        scope: TagScope::Prefix,
+        fields: "<time>:<until>:<min>:<max>",
+        read: |fields| TemporaryLimits::from_fields(fields).map(TagValue::Limits),
+        carrier: Carrier::Base,
+        meaning: "Temporary limits. An empty limit follows the schedule",
+        end: "at `<until>`, or with newer limits",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[Sign::Base, Sign::Lasting],
+    },
+    TagKind {
+        start: "dropscale:backoff:",
+        scope: TagScope::Prefix,
+        fields: "<until>:<failures>:<class>",
+        read: |fields| Backoff::from_fields(fields).map(TagValue::Backoff),
+        carrier: Carrier::Base,
+        meaning: "Operations have failed, so automatic ones wait",
+        end: "at `<until>`. It stays a while longer to count failures",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[Sign::Base],
+    },
+    TagKind {
+        start: "dropscale-seen:",
+        scope: TagScope::Prefix,
+        fields: "<time>:<on|off>:<min>:<max>:<host>",
+        read: |fields| Presence::from_fields(fields).map(TagValue::Presence),
+        carrier: Carrier::Base,
+        meaning: "This machine scales the cluster, or has stopped. It renews the tag every 20 minutes",
+        end: "after 45 minutes. The newest one stays",
+        removers: &[Remover::CleanUp, Remover::Undo],
+        signs: &[Sign::Managed],
+    },
+];
+
+const RECORDS: &[TagKind] = &[
+    TagKind {
+        start: "dropscale-log:",
+        scope: TagScope::Prefix,
+        fields: "<time>:<from>:<to>:<reason>:<host>",
+        read: |fields| ScalingRecord::from_fields(fields).map(TagValue::ScalingRecord),
+        carrier: Carrier::Clone,
+        meaning: "A scaling record, for `history`. That of a removal is on no droplet",
+        end: "after a week, or 100 newer ones",
+        removers: &[Remover::Undo],
+        signs: &[],
+    },
+    TagKind {
+        start: "dropscale-deploy:",
+        scope: TagScope::Prefix,
+        fields: "…:<verdict>:<host>",
+        read: |fields| ReleaseRecord::from_fields(fields).map(TagValue::ReleaseRecord),
+        carrier: Carrier::Base,
+        meaning: "A release record, for `history`: versions, options, verdict and machine. Only the newest is on \
+                  a droplet",
+        end: "after 20 newer ones",
+        removers: &[Remover::Undo],
+        signs: &[Sign::Managed, Sign::Lasting],
+    },
+];

@@ -1,0 +1,493 @@
+//! Finds what is wrong with a cluster. Changes nothing.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use shell_words::quote;
+
+use super::{Finding, FindingKind, release};
+use crate::model::cluster::{
+    Absence, ClusterSpec, Droplet, DropletId, DropletStatus, Health, LoadBalancer, Member, Membership, Metric,
+    Observation, OperationTag, ReleaseKind, Responses, Role, Stage, StuckDrain, elapsed,
+};
+use crate::model::policy::{Limits, Policy};
+use crate::model::release::{Deployment, deploy_command};
+use crate::util::sort::Sort;
+
+/// Fewer server errors are no problem, whatever their share.
+const FEW_ERRORS: f64 = 10.0;
+
+/// For this long, a release is the first suspect.
+const RECENT_RELEASE: Duration = Duration::from_secs(3600);
+
+/// Returns everything that is wrong, the most important first.
+pub fn findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Finding> {
+    let problems = observation.problems.iter().cloned().map(FindingKind::Problem);
+    let mut findings: Vec<Finding> = problems
+        .chain(check_cluster(observation, policy))
+        .chain(check_base_tags(observation, spec, policy))
+        .chain(release::check(observation, spec, policy))
+        .chain(check_errors(observation, spec, policy))
+        .chain(check_presences(observation))
+        .chain(check_live(observation))
+        .map(Finding::for_cluster)
+        .chain(check_load_balancer(observation, spec))
+        .chain(check_health(observation))
+        .chain(firewall_gaps(observation, spec))
+        .collect();
+    findings.extend(observation.members.iter().flat_map(|member| check_droplet(member, observation, spec, policy)));
+    // One clone may have been taken out in the control panel. Several at once are the work of a program.
+    let stray: BTreeSet<DropletId> = observation.stray_clones(spec).map(|clone| clone.droplet.id).collect();
+    for finding in findings.iter_mut().filter(|finding| finding.kind == FindingKind::Detached && stray.len() > 1) {
+        if finding.droplet.is_some_and(|id| stray.contains(&id)) {
+            finding.kind = FindingKind::DetachedTogether;
+        }
+    }
+    findings.stable_sort_by_key(|finding| Reverse(finding.level()));
+    findings
+}
+
+/// Returns what is wrong with a group that is only watched. None of the solutions needs a configuration.
+pub(crate) fn watched_findings(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Finding> {
+    let of_droplet = |member: &Member| {
+        let droplet = &member.droplet;
+        let kinds = [
+            check_serving(member, observation, spec),
+            check_metrics(member, observation, spec),
+            check_disk(member, policy),
+        ];
+        let finding = |kind| {
+            let command = match kind {
+                FindingKind::Off => Some(power_on_command(droplet.id)),
+                FindingKind::NoMetrics { silent_for: None } => Some(droplet.install_agent_command()),
+                _ => None,
+            };
+            Finding { command, ..Finding::for_droplet(kind, droplet, false) }
+        };
+        kinds.into_iter().flatten().map(finding).collect::<Vec<_>>()
+    };
+    let errors = check_errors(observation, spec, policy).map(Finding::for_cluster);
+    errors.into_iter().chain(observation.members.iter().flat_map(of_droplet)).collect()
+}
+
+fn check_cluster(observation: &Observation, policy: &Policy) -> Vec<FindingKind> {
+    let mut found = Vec::new();
+    if observation.count() > policy.max + observation.extra_places() {
+        let (count, guests) = (observation.count(), observation.count_guests());
+        found.push(FindingKind::TooManyDroplets { count, max: policy.max, guests });
+    }
+    let mut names: BTreeMap<&str, usize> = BTreeMap::new();
+    for member in &observation.members {
+        *names.entry(&member.droplet.name).or_default() += 1;
+    }
+    let duplicates = names.into_iter().filter(|(_, count)| *count > 1);
+    found.extend(duplicates.map(|(name, count)| FindingKind::DuplicateName { name: name.to_owned(), count }));
+    found
+}
+
+fn check_live(observation: &Observation) -> Option<FindingKind> {
+    let live = observation.live.as_ref().filter(|live| live.failing * 2 >= live.sampled || live.is_new_silent)?;
+    Some(FindingKind::NoLiveSamples { error: live.error.clone()? })
+}
+
+/// Returns who scaled the cluster last, if nothing does now.
+fn check_presences(observation: &Observation) -> Option<FindingKind> {
+    let last = observation.presences.last().filter(|_| observation.scaled_by().is_none())?;
+    Some(FindingKind::NobodyScales { host: last.host.clone(), since: last.at, has_stopped: !last.is_on })
+}
+
+/// Returns the machine that scales the cluster with other limits than this configuration.
+pub fn other_limits(observation: &Observation, configured: &Policy) -> Option<Finding> {
+    let (scaler, own) = (observation.scaled_by()?, (configured.min, configured.max));
+    let limits = (scaler.min, scaler.max);
+    let finding = || Finding::for_cluster(FindingKind::OtherLimits { host: scaler.host.clone(), limits, own });
+    (limits != own).then(finding)
+}
+
+/// Finds server errors that have lasted for three samples.
+fn check_errors(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Option<FindingKind> {
+    let (recent, limit) = (observation.recent_responses(&spec.timing)?, policy.warn_errors? / 100.0);
+    let is_lasting = recent.len() == 3 && recent.iter().all(|step| step.error_share() > limit);
+    let percent =
+        Responses::sum(recent).filter(|sum| is_lasting && sum.server_errors >= FEW_ERRORS)?.error_share() * 100.0;
+    let release = observation.release_record().filter(|record| {
+        let is_recent = record.ended_at().is_some_and(|end| elapsed(end, observation.at) <= RECENT_RELEASE);
+        let is_suspect = record.kind == ReleaseKind::Release && !record.has_failed();
+        is_suspect && (is_recent || observation.releasing.is_some()) && Deployment::is_undo_advisable(observation)
+    });
+    Some(FindingKind::ServerErrors {
+        percent,
+        released: release.map(|record| observation.version_name(&record.version)),
+    })
+}
+
+fn check_disk(member: &Member, policy: &Policy) -> Option<FindingKind> {
+    let percent = member.readings.get(&Metric::Disk)?.value;
+    (percent >= policy.warn_disk?).then_some(FindingKind::DiskFull { percent })
+}
+
+fn check_load_balancer(observation: &Observation, spec: &ClusterSpec) -> Option<Finding> {
+    let known: BTreeSet<DropletId> = observation.members.iter().map(|member| member.droplet.id).collect();
+    let load_balancer_droplets = observation.load_balancer.iter().flat_map(|balancer| &balancer.members);
+    let droplets: Vec<DropletId> = load_balancer_droplets.filter(|id| !known.contains(id)).copied().collect();
+    let command = Some(format!("doctl compute droplet tag ID --tag-name {}", spec.tag));
+    let is_found = !droplets.is_empty();
+    is_found.then(|| Finding { command, ..Finding::for_cluster(FindingKind::DropletsOutsideCluster { droplets }) })
+}
+
+fn check_health(observation: &Observation) -> Option<Finding> {
+    let failure = observation.mass_failure()?;
+    let failing = observation.members.iter().find(|member| member.is_in_rotation() && !member.serves())?;
+    let command = observation.load_balancer.as_ref().map(|balancer| balancer.health_check_command(&failing.droplet));
+    Some(Finding { command, ..Finding::for_cluster(FindingKind::MassFailure(failure)) })
+}
+
+/// Returns the firewalls that protect the base droplet, but not every clone for as long as it runs.
+pub(crate) fn firewall_gaps(observation: &Observation, spec: &ClusterSpec) -> impl Iterator<Item = Finding> {
+    let balancer = observation.load_balancer.as_ref();
+    let open = observation.firewalls.iter().filter(move |firewall| !firewall.covers_clones(spec, balancer));
+    open.map(move |firewall| {
+        let protects_serving = firewall.covers_clones(spec, None)
+            || firewall.tags.iter().any(|tag| balancer.is_some_and(|balancer| balancer.selects(tag)));
+        let (id, tag) = (&firewall.id, spec.ownership_tag());
+        let command =
+            format!("doctl compute tag create {tag} && doctl compute firewall add-tags {id} --tag-names {tag}");
+        let kind = FindingKind::FirewallGap { name: firewall.name.clone(), protects_serving };
+        Finding { command: Some(command), ..Finding::for_cluster(kind) }
+    })
+}
+
+/// Checks the tags on the base droplet.
+fn check_base_tags(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<FindingKind> {
+    let future = observation.markers.iter().filter(|marker| marker.is_in_future(observation.at));
+    let mut found: Vec<FindingKind> = future.map(|marker| FindingKind::FutureMarker { at: marker.at }).collect();
+    found.extend(observation.pause().map(|remaining| FindingKind::Paused { remaining }));
+    found.extend(observation.temporary_limits().map(|limits| FindingKind::TemporaryLimits {
+        limits: Limits { min: limits.min, max: limits.max },
+        until: policy.schedule.format(limits.until),
+    }));
+    let recent_markers =
+        observation.markers.iter().filter(|m| m.remaining(observation.at, policy.scaling_interval).is_some()).count();
+    if recent_markers > 1 {
+        found.push(FindingKind::ScaledRepeatedly { times: recent_markers });
+    }
+    // A lock that is being renewed exists twice.
+    let count = observation.live_locks().map(|lock| &lock.nonce).collect::<BTreeSet<_>>().len();
+    if count > 1 {
+        found.push(FindingKind::SeveralLocks { count });
+    }
+    let invalid =
+        observation.backoffs.iter().filter(|backoff| backoff.ends_too_late(observation.at, spec.timing.backoff_max));
+    found.extend(invalid.map(|backoff| FindingKind::InvalidBackoff { until: backoff.until }));
+    found
+}
+
+fn check_droplet(member: &Member, observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Finding> {
+    let droplet = &member.droplet;
+    let is_drained = || droplet.is_reported_idle(observation.at) || (member.is_off() && droplet.finishing().is_some());
+    let unfinished = match member.stage() {
+        Stage::Finishing => {
+            let fails_check = member.health == Health::Unhealthy && observation.may_be_frozen(member, spec);
+            let frozen = fails_check.then(|| Finding::for_droplet(FindingKind::FailsCheck, droplet, false));
+            return check_finishing(member, observation, spec).into_iter().chain(frozen).collect();
+        }
+        Stage::Creating | Stage::Abandoned if member.is_being_created(observation.at) => {
+            let since = Duration::from_secs(elapsed(droplet.created_at, observation.at).as_secs());
+            FindingKind::BeingCreated { since, usual: observation.creation_time }
+        }
+        _ if member.is_rolling() => FindingKind::LeftOut,
+        Stage::Creating | Stage::Joining => FindingKind::PartlyCreated,
+        Stage::Leaving | Stage::Abandoned if is_drained() => FindingKind::Drained,
+        Stage::Leaving | Stage::Abandoned => FindingKind::PartlyRemoved,
+        Stage::InService | Stage::Out(_) | Stage::Off => return check_settled(member, observation, spec, policy),
+    };
+    let is_interrupted = observation.lock().is_none();
+    is_interrupted.then(|| Finding::for_droplet(unfinished, droplet, false)).into_iter().collect()
+}
+
+/// Checks a droplet that no operation works on.
+fn check_settled(member: &Member, observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<Finding> {
+    let droplet = &member.droplet;
+    let kinds = [
+        foreign_operation_tag(droplet),
+        check_serving(member, observation, spec),
+        check_metrics(member, observation, spec),
+        check_disk(member, policy),
+        (member.role == Role::Guest).then_some(FindingKind::Guest),
+        (observation.releasing.is_none() && observation.is_outdated(member, spec)).then_some(FindingKind::Outdated),
+        has_other_version(member, observation, spec).then_some(FindingKind::BaseNotReplaced),
+    ];
+    let finding = |kind| {
+        let is_useless = match kind {
+            FindingKind::Off | FindingKind::NeverActive | FindingKind::Detached => true,
+            // If most droplets fail the health check, the check itself may be wrong.
+            FindingKind::Unhealthy | FindingKind::FailsCheck => observation.mass_failure().is_none(),
+            _ => false,
+        };
+        let is_removable = is_useless && member.role == Role::Clone && !droplet.is_protected(spec);
+        Finding { command: command(&kind, member, observation), ..Finding::for_droplet(kind, droplet, is_removable) }
+    };
+    kinds.into_iter().flatten().map(finding).collect()
+}
+
+fn check_finishing(member: &Member, observation: &Observation, spec: &ClusterSpec) -> Option<Finding> {
+    let (droplet, id, operation) = (&member.droplet, member.droplet.id, member.droplet.finishing()?);
+    let Some(why) = observation.stuck_drain(member, spec) else {
+        let since = Duration::from_secs(elapsed(operation.at, observation.at).as_secs());
+        return Some(Finding::for_droplet(FindingKind::Finishing { since }, droplet, false));
+    };
+    let command = match why {
+        StuckDrain::Kept => format!("doctl compute droplet untag {id} --tag-name {}", operation.finishing()),
+        _ => format!("doctl compute droplet-action power-off {id}"),
+    };
+    Some(Finding { command: Some(command), ..Finding::for_droplet(FindingKind::NotDrained(why), droplet, false) })
+}
+
+/// Returns the command that solves a droplet's problem. Droplets that dropscale does not manage need `doctl`.
+fn command(kind: &FindingKind, member: &Member, observation: &Observation) -> Option<String> {
+    let (droplet, id) = (&member.droplet, member.droplet.id);
+    let is_guest = member.role == Role::Guest;
+    let dropscale = |command: &str| format!("dropscale {command} {}", quote(&droplet.name));
+    Some(match kind {
+        _ if kind.is_out_of_service() && observation.may_run_rejected(member) => return None,
+        FindingKind::Off if is_guest => power_on_command(id),
+        FindingKind::Off => dropscale("power-on"),
+        FindingKind::Detached if is_guest => attach_command(observation.load_balancer.as_ref()?, id),
+        FindingKind::Untagged { tag } if observation.load_balancer.is_none() => {
+            format!("doctl compute droplet tag {id} --tag-name {tag}")
+        }
+        FindingKind::BaseNotReplaced if observation.load_balancer.is_none() => return None,
+        FindingKind::Detached | FindingKind::TakenOut | FindingKind::Untagged { .. } => dropscale("attach"),
+        FindingKind::Outdated => deploy_command(observation.release.as_ref()?.in_use.image, observation),
+        FindingKind::BaseNotReplaced => command(&FindingKind::Outdated, member, observation)? + " --retire-base",
+        FindingKind::Unhealthy => observation.load_balancer.as_ref()?.health_check_command(droplet),
+        FindingKind::NoMetrics { silent_for: Some(_) } => droplet.run_command("sudo systemctl restart do-agent"),
+        FindingKind::NoMetrics { silent_for: None } => droplet.run_command(Droplet::INSTALL_AGENT),
+        FindingKind::ForeignOperationTag { tag } => format!("doctl compute droplet untag {id} --tag-name {tag}"),
+        FindingKind::DiskFull { .. } => dropscale("ssh"),
+        FindingKind::Guest => dropscale("adopt"),
+        _ => return None,
+    })
+}
+
+/// Returns true for a base droplet that serves another version, unless there is more to say about that.
+fn has_other_version(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
+    let is_other =
+        member.role == Role::Base && observation.releasing.is_none() && observation.outdated_base().is_some();
+    is_other && release::check_base(observation, spec).or_else(|| release::check_served(observation, spec)).is_none()
+}
+
+/// Returns why a droplet gets no traffic.
+fn check_serving(member: &Member, observation: &Observation, spec: &ClusterSpec) -> Option<FindingKind> {
+    let age = elapsed(observation.booted_at(member), observation.at);
+    let unhealthy = || {
+        // A new droplet fails the check until it has booted.
+        let is_failing = member.health == Health::Unhealthy && age > spec.timing.boot + spec.timing.health_known();
+        let is_own_check = !spec.has_load_balancer() && !spec.clone.check.is_empty();
+        is_failing.then_some(if is_own_check { FindingKind::FailsCheck } else { FindingKind::Unhealthy })
+    };
+    let detached = |kind| match &observation.load_balancer {
+        Some(balancer) if !balancer.sends_to(&member.droplet) => Some(kind),
+        None if spec.has_load_balancer() || !member.droplet.is_owned(spec) => unhealthy(),
+        Some(_) | None => Some(FindingKind::Untagged { tag: spec.tag.clone() }),
+    };
+    match member.stage() {
+        Stage::InService => unhealthy(),
+        Stage::Off => Some(FindingKind::Off),
+        Stage::Out(Absence::New) => {
+            (elapsed(member.droplet.created_at, observation.at) > spec.timing.boot).then_some(FindingKind::NeverActive)
+        }
+        Stage::Out(Absence::TakenOut) => detached(FindingKind::TakenOut),
+        Stage::Out(Absence::Stray) => detached(FindingKind::Detached),
+        Stage::Out(Absence::Rolling | Absence::UnknownStatus)
+        | Stage::Creating
+        | Stage::Joining
+        | Stage::Finishing
+        | Stage::Leaving
+        | Stage::Abandoned => None,
+    }
+}
+
+/// Checks whether the droplet's agent had stopped sending metrics when they were last fetched.
+fn check_metrics(member: &Member, observation: &Observation, spec: &ClusterSpec) -> Option<FindingKind> {
+    let droplet = &member.droplet;
+    let max_silence = spec.timing.metrics_silent;
+    let fetched_at = member.metrics_fetched_at?;
+    let silent_for = member.last_sample.map(|at| elapsed(at, fetched_at));
+    let age = elapsed(observation.booted_at(member), fetched_at);
+    let is_silent =
+        droplet.status == DropletStatus::Active && age > max_silence && silent_for.unwrap_or(age) > max_silence;
+    is_silent.then_some(FindingKind::NoMetrics { silent_for })
+}
+
+/// Returns a leftover operation tag. Only call it for droplets without a running operation.
+fn foreign_operation_tag(droplet: &Droplet) -> Option<FindingKind> {
+    let tag = droplet.tags.iter().find(|tag| OperationTag::is_unfinished(tag))?.clone();
+    Some(FindingKind::ForeignOperationTag { tag })
+}
+
+/// Returns the command that puts a droplet behind the load balancer.
+pub(crate) fn attach_command(balancer: &LoadBalancer, id: DropletId) -> String {
+    match &balancer.membership {
+        Membership::ById => format!("doctl compute load-balancer add-droplets {} --droplet-ids {id}", balancer.id),
+        Membership::ByTag(tag) => format!("doctl compute droplet tag {id} --tag-name {tag}"),
+    }
+}
+
+/// Returns the command that powers a droplet on.
+pub(crate) fn power_on_command(id: DropletId) -> String {
+    format!("doctl compute droplet-action power-on {id}")
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+
+    use super::*;
+    use crate::control::scaling::tests::{policy, spec};
+    use crate::model::cluster::{
+        Backoff, DETACHED_TAG, FailureClass, LoadBalancer, Lock, Marker, Membership, Nonce, OperationTag, PROTECT_TAG,
+        Timing,
+    };
+    use crate::model::findings::Level;
+
+    fn droplet(tags: &[String]) -> Droplet {
+        Droplet { tags: tags.to_vec(), ..Droplet::example(7, "web007") }
+    }
+
+    const NOW: i64 = 1_763_985_600;
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(NOW + second).unwrap()
+    }
+
+    fn texts(observation: &Observation) -> Vec<String> {
+        findings(observation, &spec(), &policy()).into_iter().map(|finding| finding.text()).collect()
+    }
+
+    #[test]
+    fn duplicate_tags_and_tags_with_a_wrong_date_are_reported() {
+        let nonce = Nonce::new;
+        let mut observation = Observation::empty(at(0));
+        observation.markers = vec![Marker { at: at(-5) }];
+        observation.locks = vec![Lock::new(at(-5), nonce(1)), Lock::new(at(0) - Lock::LEASE * 2, nonce(2))];
+        observation.backoffs = vec![Backoff::after(FailureClass::Boot, 1, at(0), &Timing::default())];
+        assert_eq!(texts(&observation), [""; 0], "one valid tag of each kind and an expired lock are normal");
+        observation.markers.extend([Marker { at: at(-1) }, Marker { at: at(9000) }]);
+        observation.locks.push(Lock::new(at(-4), nonce(3)));
+        observation.backoffs.push(Backoff { until: at(900_000), ..observation.backoffs[0] });
+        let texts = texts(&observation);
+        let expected = ["dated in the future", "ends too late", "scaled 2 times", "2 operations are starting"];
+        assert_eq!(texts.len(), expected.len(), "{texts:?}");
+        assert!(texts.iter().zip(expected).all(|(text, part)| text.contains(part)), "{texts:?}");
+    }
+
+    #[test]
+    fn a_clone_that_never_became_active_is_reported_with_its_price() {
+        let new = Droplet { status: DropletStatus::New, created_at: at(-240), ..droplet(&["web".to_owned()]) };
+        let mut observation = Observation::empty(at(0));
+        observation.members = vec![Member::new(new, Role::Clone, false)];
+        assert_eq!(texts(&observation), [""; 0], "it may still boot");
+        observation.members[0].droplet.created_at = at(-420);
+        let found = findings(&observation, &spec(), &policy());
+        assert_eq!(found[0].monthly(), Some(12.0));
+        assert!(
+            texts(&observation)[0].starts_with("web007 is still not active ($12/mo): "),
+            "{:?}",
+            texts(&observation)
+        );
+        observation.members[0].role = Role::Base;
+        let found = findings(&observation, &spec(), &policy());
+        assert!(!found[0].is_removable, "{found:?}");
+    }
+
+    #[test]
+    fn a_droplet_that_is_off_is_reported_with_the_command_that_powers_it_on() {
+        let off = Droplet { status: DropletStatus::Off, ..droplet(&["web".to_owned()]) };
+        let mut observation = Observation::empty(at(0));
+        observation.members = vec![Member::new(off, Role::Clone, true)];
+        let what = "web007 is off and still billed ($12/mo)";
+        let power_on = format!("{what}: power it on with `dropscale power-on web007`");
+        assert_eq!(texts(&observation), [format!("{power_on}, or remove it with `dropscale down web007`")]);
+        observation.members[0].droplet.tags.push(PROTECT_TAG.to_owned());
+        assert_eq!(texts(&observation), [power_on], "it is protected");
+        observation.members[0].role = Role::Guest;
+        let power_on = format!("{what}: power it on with `doctl compute droplet-action power-on 7`");
+        assert_eq!(texts(&observation)[0], power_on, "dropscale does not change it");
+    }
+
+    #[test]
+    fn a_detached_droplet_is_reported_with_the_command_that_puts_it_back() {
+        let detached = "web007 is not behind the load balancer and still billed";
+        let taken_out = "web007 was taken out of the load balancer";
+        let (tags, by_tag) = ([DETACHED_TAG, PROTECT_TAG], Membership::ByTag("lb".to_owned()));
+        for (role, tags, membership, level, what, command) in [
+            (Role::Clone, &tags[..0], &Membership::ById, Level::Warning, detached, "dropscale attach web007"),
+            (Role::Clone, &tags[..], &Membership::ById, Level::Info, taken_out, "dropscale attach web007"),
+            (Role::Clone, &tags[..], &by_tag, Level::Info, taken_out, "dropscale attach web007"),
+            (Role::Guest, &tags[..0], &Membership::ById, Level::Warning, detached, "add-droplets lb-1 --droplet-ids 7"),
+            (Role::Guest, &tags[..0], &by_tag, Level::Warning, detached, "doctl compute droplet tag 7 --tag-name lb"),
+        ] {
+            let tags: Vec<String> = tags.iter().map(|tag| (*tag).to_owned()).chain(["web".to_owned()]).collect();
+            let mut observation = Observation::empty(at(0));
+            observation.load_balancer = Some(LoadBalancer::example(membership.clone()));
+            observation.members = vec![Member::new(droplet(&tags), role, false)];
+            let found = findings(&observation, &spec(), &policy()).remove(0);
+            assert!(found.text().starts_with(what) && found.text().contains(command), "{found:?}");
+            assert_eq!((found.level(), found.monthly()), (level, Some(12.0)));
+        }
+    }
+
+    #[test]
+    fn a_droplet_whose_metrics_were_not_fetched_is_not_silent() {
+        let old = Droplet { created_at: at(-90_000), ..droplet(&["web".to_owned()]) };
+        let mut observation = Observation::empty(at(0));
+        observation.members = vec![Member { last_sample: None, ..Member::new(old, Role::Clone, true) }];
+        assert_eq!(texts(&observation), [""; 0], "its metrics were not fetched yet");
+        observation.members[0].metrics_fetched_at = Some(at(-5));
+        assert!(texts(&observation)[0].contains("sends no metrics"), "{:?}", texts(&observation));
+        observation.members[0].last_sample = Some(at(-3605));
+        assert!(texts(&observation)[0].contains("has sent no metrics for 1h"), "{:?}", texts(&observation));
+        observation.members[0].metrics_fetched_at = Some(at(-3600));
+        assert_eq!(texts(&observation), [""; 0], "it was sending when its metrics were fetched");
+    }
+
+    #[test]
+    fn an_operation_tag_on_a_droplet_that_is_not_ours_is_reported() {
+        let draining = OperationTag { at: at(-90), nonce: Nonce::new(1) }.draining();
+        let mut observation = Observation::empty(at(0));
+        observation.members = vec![Member::new(droplet(&["web".to_owned(), draining.clone()]), Role::Guest, true)];
+        assert!(
+            texts(&observation)[0].contains(&format!("untag 7 --tag-name {draining}`")),
+            "{:?}",
+            texts(&observation)
+        );
+    }
+
+    #[test]
+    fn an_unfinished_clone_is_reported_unless_an_operation_is_running() {
+        let operation = OperationTag { at: at(-90), nonce: Nonce::new(1) };
+        for (tag, text) in [(operation.draining(), "partly removed"), (operation.pending(), "partly created")] {
+            let mut observation = Observation::empty(at(0));
+            observation.members = vec![Member::new(droplet(&[tag]), Role::Clone, false)];
+            let found = findings(&observation, &spec(), &policy());
+            assert!(found.len() == 1 && found[0].text().contains(text), "{found:?}");
+            assert_eq!(found[0].monthly(), Some(12.0));
+            observation.locks = vec![Lock::new(at(-5), Nonce::new(1))];
+            assert_eq!(texts(&observation), [""; 0]);
+        }
+    }
+
+    #[test]
+    fn a_mass_failure_blames_the_health_check() {
+        let mut observation = Observation::empty(at(0));
+        for (id, health) in [(1, Health::Unhealthy), (2, Health::Unhealthy), (3, Health::Healthy)] {
+            let droplet = Droplet::example(id, &format!("web{id:03}"));
+            observation.members.push(Member { health, ..Member::new(droplet, Role::Clone, true) });
+        }
+        assert!(texts(&observation)[0].starts_with("2 of 3 droplets fail"), "{:?}", texts(&observation));
+        observation.members[0].health = Health::Healthy;
+        assert!(!texts(&observation)[0].starts_with("1 of 3"), "{:?}", texts(&observation));
+    }
+}

@@ -1,0 +1,312 @@
+//! The result of a decision, with every reason. The screen, `status`, `auto` and the journal all show this value.
+
+use std::fmt;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::refusal::in_seconds;
+use super::{Forecast, Refusal, Surge};
+use crate::model::cluster::{Busy, DropletId, Metric, Problem, RecordedReason, Scope};
+
+/// What to do with the number of droplets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ScalingAction {
+    /// Add a clone.
+    Up,
+    /// Remove a clone.
+    Down,
+    /// Keep the number of droplets.
+    #[serde(rename = "hold")]
+    NoChange,
+}
+
+impl fmt::Display for ScalingAction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Up => "scale up",
+            Self::Down => "scale down",
+            Self::NoChange => "no change",
+        })
+    }
+}
+
+/// What the thresholds of one metric ask for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Vote {
+    /// The scale-up threshold is crossed.
+    Up,
+    /// The scale-down threshold is crossed.
+    Down,
+    /// The value is between the thresholds.
+    #[serde(rename = "hold")]
+    NoChange,
+    /// Too little data. This prevents scaling down.
+    Unknown,
+    /// Droplets of this size can never satisfy the scale-up threshold, so it is ignored.
+    #[serde(rename = "impossible")]
+    Ignored,
+}
+
+/// A metric compared with its thresholds.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Rule {
+    pub metric: Metric,
+    /// Its mean over the serving droplets, if known.
+    pub value: Option<f64>,
+    /// The margin of error of `value`: 0 unless only a sample of the droplets is read.
+    pub margin: f64,
+    /// The time of the oldest reading in the mean.
+    pub at: Option<Timestamp>,
+    /// How many serving droplets have a fresh reading.
+    pub known: usize,
+    /// How many serving droplets should have one: all, or those in the sample.
+    pub serving: usize,
+    /// The target, if the metric has one. Then it has no thresholds.
+    pub target: Option<f64>,
+    /// How many droplets the target needs, if known.
+    pub need: Option<Need>,
+    /// The scale-up threshold, if any.
+    pub up: Option<f64>,
+    /// The scale-down threshold, if any.
+    pub down: Option<f64>,
+    /// What the thresholds ask for.
+    pub vote: Vote,
+    /// The expected mean with one droplet less, if it can be calculated.
+    pub projected: Option<Projected>,
+}
+
+impl Rule {
+    /// Says what an unknown vote lacks, unless it is the data of some droplets.
+    pub(crate) fn explain_unknown(&self) -> Option<&'static str> {
+        if self.known > 0 && self.known >= self.serving {
+            Some("waiting for more samples")
+        } else {
+            (self.metric.scope() == Scope::Own).then_some("no data from its source")
+        }
+    }
+
+    /// Says that the scale-up threshold is crossed: `CPU 78% is above 70%`.
+    pub fn explain_busy(&self, format: impl Fn(Metric, f64) -> String) -> String {
+        let side = if self.metric.busy() == Busy::High { "above" } else { "below" };
+        self.compare(self.up, side, format)
+    }
+
+    /// Says that the scale-down threshold is not crossed: `CPU 43% is not below 40%`.
+    pub fn explain_not_calm(&self, format: impl Fn(Metric, f64) -> String) -> String {
+        let side = if self.metric.busy() == Busy::High { "not below" } else { "not above" };
+        self.compare(self.down, side, format)
+    }
+
+    fn compare(&self, threshold: Option<f64>, side: &str, format: impl Fn(Metric, f64) -> String) -> String {
+        let [value, threshold] =
+            [self.value, threshold].map(|v| v.map_or_else(|| "unknown".to_owned(), |v| format(self.metric, v)));
+        // The two can look the same after rounding.
+        let just = if value == threshold && !side.starts_with("not") { "just " } else { "" };
+        format!("{} {value} is {just}{side} {threshold}", self.metric.title())
+    }
+}
+
+/// The expected mean of a metric with one droplet less.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+pub struct Projected {
+    /// The expected mean.
+    pub value: f64,
+    /// Returns true if it is so close to the scale-up threshold that the removal would soon be undone.
+    pub too_busy: bool,
+}
+
+/// How many droplets a metric needs to stay at its target.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+pub struct Need {
+    pub metric: Metric,
+    pub target: f64,
+    /// Its mean in the newest sample.
+    pub value: f64,
+    /// The value that peaks are expected to reach, if the room for them decides.
+    pub peak: Option<f64>,
+    /// The mean number of droplets that served during the newest sample.
+    pub serving: f64,
+    /// The time of the newest sample.
+    pub at: Timestamp,
+    /// The forecast that `droplets` and `recent` are from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub forecast: Option<Forecast>,
+    /// The number of droplets needed now. 0 if the metric does not matter for it.
+    pub droplets: usize,
+    /// The most droplets that were needed recently. Scaling down stops there.
+    pub recent: usize,
+    /// When they were needed.
+    pub recent_at: Timestamp,
+    /// False if droplets did not send their data.
+    pub is_complete: bool,
+}
+
+impl Need {
+    /// Says why a metric that is above its target adds no droplet now. `None` if it is not above its target, or if the number
+    /// of droplets can be calculated.
+    pub fn explain_patience(&self) -> Option<&'static str> {
+        let is_busy = super::stepwise::applies_to(self.metric) && self.value > self.target;
+        is_busy.then_some(match self.droplets {
+            // It also has no number while it waits for samples.
+            0 if self.metric == Metric::Memory => "it is not known that more droplets help",
+            0 => "more droplets did not help",
+            _ => "waiting for more samples",
+        })
+    }
+
+    /// Returns the value below which the metric must stay until a droplet is removed. `None` if the number of droplets can be
+    /// calculated instead.
+    pub fn calm_below(&self) -> Option<f64> {
+        super::stepwise::calm_below(self.metric, self.target)
+    }
+
+    /// Replaces what the target alone needs by a forecast.
+    #[must_use]
+    pub(super) fn with_forecast(self, forecast: Option<Forecast>, current: usize) -> Self {
+        // Data from a minority of the droplets is no reason to add any.
+        let Some(known) = forecast.filter(|_| self.droplets > 0) else { return self };
+        let recent = known.later.unwrap_or_else(|| known.droplets.max(current));
+        Self { forecast, droplets: known.droplets, recent, recent_at: self.at, peak: None, ..self }
+    }
+}
+
+/// Why the cluster should or should not be scaled.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+#[serde(rename_all = "snake_case", tag = "reason")]
+pub enum Reason {
+    /// These metrics have crossed their scale-up thresholds.
+    Busy {
+        metrics: Vec<Metric>,
+    },
+    /// All metrics have crossed their scale-down thresholds.
+    Calm,
+    /// No metric has crossed a threshold.
+    Between,
+    /// Only some metrics have crossed their scale-down thresholds.
+    NotAllCalm {
+        calm: Vec<Metric>,
+        /// Metrics that have not.
+        others: Vec<Metric>,
+    },
+    /// What the most demanding metric needs to stay at its target.
+    Target {
+        /// The metric and what it needs.
+        need: Need,
+    },
+    /// More droplets are usually needed at this time of the week.
+    Forecast {
+        /// How many, and when.
+        forecast: Forecast,
+    },
+    /// Live samples show that the CPUs are full.
+    Surge {
+        /// What they ask for.
+        surge: Surge,
+    },
+    /// Fewer droplets are serving than the minimum.
+    BelowMinimum {
+        min: usize,
+    },
+    /// There are more droplets than the maximum.
+    AboveMaximum {
+        max: usize,
+    },
+    /// A clone has failed its health check for too long.
+    Unhealthy {
+        droplet: DropletId,
+        name: String,
+        /// For how long it has failed.
+        #[serde(rename = "failing_for_s", serialize_with = "in_seconds")]
+        failing_for: Duration,
+    },
+    /// Too few droplets have recent data.
+    Unknown {
+        /// The metrics without enough data.
+        metrics: Vec<Metric>,
+        /// The names of the droplets without data.
+        droplets: Vec<String>,
+    },
+    /// The cluster changed a moment ago, and new samples have not arrived yet.
+    WaitingForSamples {
+        /// The metrics without enough new samples.
+        metrics: Vec<Metric>,
+        /// When the samples should have arrived at the latest.
+        until: Timestamp,
+    },
+    NoThresholds,
+    /// No droplet is serving.
+    NoneServing,
+    /// Nothing can be decided without the load balancer.
+    NoLoadBalancer {
+        /// Why there is none.
+        problem: Problem,
+    },
+}
+
+/// A decision with every reason.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Decision {
+    /// The time of the decision, by the server's clock.
+    pub at: Timestamp,
+    /// What metrics, health and limits ask for.
+    pub wanted: ScalingAction,
+    /// What to do now: `wanted`, or no change if something prevents it.
+    pub action: ScalingAction,
+    /// Why `wanted` is what it is.
+    #[serde(rename = "because")]
+    pub reason: Reason,
+    /// Everything that prevents the wanted action, the most important first.
+    #[serde(rename = "stopped_by")]
+    pub blocked_by: Vec<Refusal>,
+    /// Each metric with a threshold.
+    pub rules: Vec<Rule>,
+    /// How many droplets are usually needed soon, if the forecast is on or in advise mode.
+    pub forecast: Option<Forecast>,
+    /// How many droplets serve or soon will.
+    pub current: usize,
+    /// What `current` should become with this decision. It respects the limits and the largest step.
+    pub desired: usize,
+    /// How many droplets the cluster has.
+    pub count: usize,
+    /// How many droplets are serving.
+    pub serving: usize,
+}
+
+impl Decision {
+    /// The droplet to remove, if the reason names one.
+    pub fn target(&self) -> Option<DropletId> {
+        if let Reason::Unhealthy { droplet, .. } = self.reason { Some(droplet) } else { None }
+    }
+
+    /// How many droplets to add or remove now.
+    pub fn change(&self) -> usize {
+        // Removing a clone that does not serve changes nothing else.
+        if self.action == ScalingAction::NoChange { 0 } else { self.desired.abs_diff(self.current).max(1) }
+    }
+
+    /// The reason in a few characters, for a scaling record.
+    pub fn logged_reason(&self) -> RecordedReason {
+        match &self.reason {
+            Reason::Target { need } => RecordedReason::Target(need.metric, need.value, need.target),
+            Reason::Busy { metrics } => {
+                let rule = self.rules.iter().find(|rule| metrics.contains(&rule.metric));
+                let values = rule.and_then(|rule| Some((rule.metric, rule.value?, rule.up?)));
+                values.map_or_else(
+                    || RecordedReason::word("other"),
+                    |(metric, value, limit)| RecordedReason::Threshold(metric, value, limit),
+                )
+            }
+            Reason::Calm => RecordedReason::word("calm"),
+            Reason::Surge { .. } => RecordedReason::word("surge"),
+            Reason::Forecast { .. } => RecordedReason::word("forecast"),
+            Reason::BelowMinimum { .. } => RecordedReason::word("minimum"),
+            Reason::AboveMaximum { .. } => RecordedReason::word("maximum"),
+            Reason::Unhealthy { .. } => RecordedReason::word("unhealthy"),
+            _ => RecordedReason::word("other"),
+        }
+    }
+}

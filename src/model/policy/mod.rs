@@ -1,0 +1,26 @@
+//! Decides whether to scale: an [`Observation`](crate::model::cluster::Observation) and a [`Policy`] give a [`Decision`].
+//! Pure functions without I/O or clock.
+
+mod decide;
+mod decision;
+mod evaluate;
+mod explain;
+mod forecast;
+mod limits;
+mod refusal;
+mod schedule;
+mod stepwise;
+mod surge;
+pub mod target;
+mod thresholds;
+
+pub use decide::decide;
+pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
+pub use forecast::{FORECAST_RANGE, Forecast, forecast};
+pub use refusal::{NotChanged, NotReleased, NotRemovable, Refusal};
+pub use schedule::{Limits, Schedule, ScheduleEntry, SchedulePeriod};
+pub use surge::Surge;
+pub use thresholds::{ForecastMode, Policy, ReleasePolicy, ScalingMode, Thresholds};
+
+#[doc(hidden)]
+pub use crate::model::release::moved::*;

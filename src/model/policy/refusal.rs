@@ -1,0 +1,408 @@
+//! Reasons not to start an operation. Decisions, plans and running operations share these values.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::{Serialize, Serializer};
+
+use crate::model::cluster::{
+    ClusterSpec, FailureClass, Lock, MassFailure, Metric, Observation, Problem, SERVING, elapsed, format_time_left,
+    plural, seconds_left, short_list,
+};
+
+/// The reason why an operation is not started, or ended early on purpose.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, thiserror::Error)]
+#[serde(rename_all = "snake_case", tag = "reason")]
+pub enum Refusal {
+    #[error("{}", at_maximum(*max, *off))]
+    AtMaximum {
+        max: usize,
+        /// How many of the droplets are powered off.
+        off: usize,
+    },
+    /// Another droplet would cost too much, or its price is unknown.
+    #[error("{}", at_spending_limit(*limit, *is_price_known))]
+    SpendingLimit {
+        /// The limit in dollars a month.
+        limit: u32,
+        /// Whether the prices of all droplets are known.
+        is_price_known: bool,
+    },
+    #[error("the minimum of {} is reached", plural(*min, "serving droplet"))]
+    AtMinimum { min: usize },
+    /// There is no clone that may be removed.
+    #[error("no clone can be removed{}", guests_stay(*guests))]
+    NoClone {
+        /// How many droplets dropscale did not create.
+        guests: usize,
+    },
+    /// More than half of the droplets fail the health check.
+    #[error("{0}")]
+    MassFailure(MassFailure),
+    /// This droplet may not be removed.
+    #[error("{name} is not removed: {why}")]
+    NotRemovable { name: String, why: NotRemovable },
+    #[error("{name} is not changed: {why}")]
+    NotChanged { name: String, why: NotChanged },
+    /// A release cannot start or continue.
+    #[error("{0}")]
+    NotReleased(NotReleased),
+    /// Removing a droplet would overload the others.
+    #[error("the other droplets would be too busy with one droplet less ({})", titles(metrics))]
+    WouldOverload {
+        /// The metrics that would be too close to their scale-up thresholds.
+        metrics: Vec<Metric>,
+    },
+    /// Enough clones are being created already, or as many as possible.
+    #[error("clones are still being created ({})", short_list(droplets, String::clone))]
+    BeingCreated { droplets: Vec<String> },
+    /// Something that the operation needs is missing.
+    #[error("{problem}")]
+    Incomplete {
+        /// The missing part.
+        problem: Problem,
+    },
+    /// The snapshot is not available in the clone's region.
+    #[error("the snapshot {snapshot:?} is not in region {region}: transfer it there first")]
+    SnapshotElsewhere { snapshot: String, region: String },
+    /// The load balancer lists its droplets by id and has as many as it can.
+    #[error(
+        "the load balancer {name:?} has {count} droplets, the most it can list by ID: let it select droplets by tag"
+    )]
+    LoadBalancerFull {
+        name: String,
+        /// How many droplets it has.
+        count: usize,
+    },
+    /// The account's limit is reached.
+    #[error("the account's limit of {limit} droplets is reached: ask DigitalOcean to raise it")]
+    DropletLimit { limit: u64 },
+    /// Another operation runs on the cluster.
+    #[error("another operation is running on this cluster{}", holder(host.as_deref(), *lock_expires_in))]
+    InFlight {
+        /// The machine that it runs on, if known.
+        host: Option<String>,
+        /// The time until the lock expires, in case its holder has died.
+        #[serde(rename = "lock_expires_in_s", serialize_with = "optional_seconds")]
+        lock_expires_in: Option<Duration>,
+    },
+    /// An earlier operation did not finish.
+    #[error(
+        "an earlier operation is unfinished ({}): run `dropscale doctor --fix` to finish it now",
+        short_list(droplets, String::clone)
+    )]
+    Unfinished {
+        /// The names of the droplets that it worked on.
+        droplets: Vec<String>,
+    },
+    /// The cluster was scaled a short time ago.
+    #[error("cooling down, {} left", format_time_left(*remaining))]
+    Cooldown {
+        /// The rest of the cooldown.
+        #[serde(rename = "remaining_s", serialize_with = "in_seconds")]
+        remaining: Duration,
+    },
+    /// A user has paused autoscaling.
+    #[error("autoscaling is paused for another {}", format_time_left(*remaining))]
+    Paused {
+        /// The rest of the pause.
+        #[serde(rename = "remaining_s", serialize_with = "in_seconds")]
+        remaining: Duration,
+    },
+    /// Earlier operations failed.
+    #[error("{}", class.next_try(*failures, &format!("in {}", format_time_left(*remaining))))]
+    BackingOff {
+        /// The rest of the wait.
+        #[serde(rename = "remaining_s", serialize_with = "in_seconds")]
+        remaining: Duration,
+        /// How many operations failed in a row.
+        failures: u32,
+        /// The reason for the last failure.
+        class: FailureClass,
+    },
+    /// The minimum would be above the maximum.
+    #[error("the minimum of {min} is above the maximum of {max}")]
+    ContradictoryLimits { min: usize, max: usize },
+    /// A reboot or a rolling command would take out droplets that the minimum needs.
+    #[error("without {droplets}, fewer than the minimum of {min} would serve. {}", make_room(*min))]
+    NoneToSpare { droplets: String, min: usize },
+    /// Nothing tells when a clone has finished its jobs.
+    #[error("without `clone.drain`, removing a clone could interrupt its jobs: set it in the configuration")]
+    NoDrainCommand,
+    /// The removal of these clones is stuck.
+    #[error(
+        "removals have stopped, because {} did not drain: see `dropscale doctor`",
+        short_list(droplets, String::clone)
+    )]
+    DrainStuck { droplets: Vec<String> },
+    /// The base droplet alone would serve another version.
+    #[error("one clone stays, because the base droplet runs another version")]
+    LastOfVersion,
+    /// All clones that should be behind the load balancer are there.
+    #[error("no clone has to be put back")]
+    NothingToAttach,
+    /// There is no unfinished operation.
+    #[error("there is no unfinished operation")]
+    NothingToFinish,
+    /// The cluster's mode does not allow scaling down.
+    #[error("scaling down is off (mode = \"up-only\")")]
+    UpOnly,
+    /// The cluster's mode does not allow changes.
+    #[error("autoscaling only gives advice (mode = \"advise\")")]
+    AdviseOnly,
+    /// The program was started with `--read-only`.
+    #[error("changes are disabled by --read-only: start dropscale without it")]
+    ReadOnly,
+    /// The program was started with `--dry-run`.
+    #[error("changes are disabled by --dry-run: start dropscale without it")]
+    DryRun,
+}
+
+/// The reason why a droplet may not be removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "each text says what the variant means")]
+pub enum NotRemovable {
+    #[error("it is not in the cluster")]
+    Unknown,
+    #[error("it is the base droplet")]
+    Base,
+    #[error("another machine uses it as the base droplet; set the same `base_droplet` on every machine")]
+    BaseElsewhere,
+    #[error("dropscale did not create it; run `dropscale adopt` to let dropscale manage it")]
+    Guest,
+    #[error("it is protected")]
+    Protected,
+    #[error("it is already being removed")]
+    Draining,
+    #[error("it no longer fails its health check behind the load balancer")]
+    NotFailing,
+    #[error("its ownership tag was removed")]
+    Disowned,
+    #[error("it was taken out of the cluster")]
+    LeftCluster,
+    #[error("it was detached from the load balancer; attach it again, or remove it by name with `dropscale down`")]
+    Detached,
+    #[error("the tag of the operation was removed")]
+    Untagged,
+}
+
+/// The reason why a droplet is not changed as a person requested.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "each text says what the variant means")]
+pub enum NotChanged {
+    #[error("it is not in the cluster")]
+    Unknown,
+    #[error("dropscale did not create it. To do it yourself, run `{command}`")]
+    Guest { command: String },
+    #[error("an operation on it is unfinished. Run `dropscale doctor --fix` first")]
+    Unfinished,
+    #[error("it is not behind the load balancer")]
+    Detached,
+    #[error("it is behind the load balancer already")]
+    Attached,
+    #[error("it is on already")]
+    On,
+    #[error("it is off. Power it on first")]
+    Off,
+    #[error(
+        "the load balancer selects droplets by the tag {tag:?}, which the base droplet must keep. To switch without downtime, give \
+         all serving droplets the tag {SERVING}{tag}, and then let the load balancer select that one"
+    )]
+    NeedsTag { tag: String },
+}
+
+/// The reason why a release does not start or continue.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "each text says what the variant means")]
+pub enum NotReleased {
+    #[error("a release is running. Wait for its end, or take it back with `dropscale deploy --undo`")]
+    Running,
+    #[error("no release is running")]
+    NotRunning,
+    #[error("the new droplets of the release have not served long enough")]
+    Waiting,
+    #[error("another machine has started a release")]
+    Changed,
+    #[error("{version} is rejected and taken back: {why}")]
+    Rejected { version: String, why: String },
+    #[error("the snapshot with the ID {id} no longer exists")]
+    SnapshotDeleted { id: u64 },
+    #[error("there is no size {size:?}{suggestion}")]
+    UnknownSize { size: String, suggestion: String },
+    #[error("the snapshot needs a disk of {needs_gib} GB, but {size} has {disk_gib} GB. Choose another --size")]
+    DiskTooSmall { size: String, disk_gib: u64, needs_gib: u64 },
+    #[error(
+        "the cluster would cost up to ${monthly}/mo, more than the spending limit of ${limit}/mo. Raise `max_monthly_cost`, remove \
+         clones, or choose a smaller --size"
+    )]
+    TooExpensive { monthly: String, limit: u32 },
+    #[error("the new droplet {name} is not behind the load balancer")]
+    Detached { name: String },
+    #[error("the new droplet {name} lacks the cluster's tag")]
+    Untagged { name: String, id: crate::model::cluster::DropletId },
+    #[error("{failures} steps failed in a row: {}", class.describe())]
+    GaveUp { failures: u32, class: FailureClass },
+    #[error("{why}. {way_out}")]
+    Blocked { why: Box<Refusal>, way_out: String },
+    #[error("the version could not be checked, because {0}. Set `clone.check`, and leave out --strict")]
+    Unchecked(crate::model::cluster::Unchecked),
+    #[error("{version} is in use already. To replace its clones all the same, run `dropscale deploy --renew`")]
+    InUse { version: String },
+}
+
+impl Refusal {
+    /// Returns true if a removal is refused because the cluster needs the clone.
+    pub fn needs_clone(&self) -> bool {
+        matches!(self, Self::AtMinimum { .. } | Self::MassFailure(_))
+    }
+
+    /// Returns true if the cluster cannot grow until a user does something.
+    pub fn needs_attention(&self) -> bool {
+        matches!(
+            self,
+            Self::AtMaximum { .. }
+                | Self::SpendingLimit { .. }
+                | Self::Incomplete { .. }
+                | Self::SnapshotElsewhere { .. }
+                | Self::LoadBalancerFull { .. }
+                | Self::DropletLimit { .. }
+        )
+    }
+
+    /// Returns true if waiting is enough.
+    pub(crate) fn is_temporary(&self) -> bool {
+        matches!(
+            self,
+            Self::InFlight { .. }
+                | Self::Unfinished { .. }
+                | Self::BeingCreated { .. }
+                | Self::Cooldown { .. }
+                | Self::Paused { .. }
+                | Self::BackingOff { .. }
+        )
+    }
+
+    /// Names the workers that take up room although they are being removed, if it is for lack of room.
+    pub(crate) fn describe_leavers(&self, observation: &Observation) -> Option<String> {
+        let lacks_room = matches!(
+            self,
+            Self::AtMaximum { .. } | Self::SpendingLimit { is_price_known: true, .. } | Self::DropletLimit { .. }
+        );
+        let names: Vec<&str> = observation.finishing().map(|member| member.droplet.name.as_str()).collect();
+        match names[..] {
+            _ if !lacks_room => None,
+            [] => None,
+            [name] => Some(format!("{name} takes up room until it has finished its jobs")),
+            _ => {
+                let names = short_list(&names, |name| (*name).to_owned());
+                Some(format!("{names} take up room until they have finished their jobs"))
+            }
+        }
+    }
+
+    /// Describes it, with the droplets that are its cause.
+    pub(crate) fn explain(&self, observation: &Observation) -> String {
+        self.describe_leavers(observation).map_or_else(|| self.to_string(), |leavers| format!("{self}; {leavers}"))
+    }
+
+    /// Returns the refusal that follows from the flags the program was started with.
+    pub fn from_flags(read_only: bool, dry_run: bool) -> Option<Self> {
+        if dry_run { Some(Self::DryRun) } else { read_only.then_some(Self::ReadOnly) }
+    }
+
+    /// Returns why no clone may be removed without a person's request.
+    pub(crate) fn of_drains(observation: &Observation, spec: &ClusterSpec) -> Option<Self> {
+        let stuck = observation.finishing().filter(|member| observation.stuck_drain(member, spec).is_some());
+        let droplets: Vec<String> = stuck.map(|member| member.droplet.name.clone()).collect();
+        if droplets.is_empty() || observation.frozen_clone(spec).is_some() {
+            spec.lacks_drain().then_some(Self::NoDrainCommand)
+        } else {
+            Some(Self::DrainStuck { droplets })
+        }
+    }
+
+    /// Returns what holds back every automatic operation for a while.
+    pub(crate) fn of_pause_or_backoff(
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> impl Iterator<Item = Self> + use<> {
+        let backoff = observation.backoff(&spec.timing).map(|(backoff, remaining)| Self::BackingOff {
+            remaining,
+            failures: backoff.failures,
+            class: backoff.class,
+        });
+        observation.pause().map(|remaining| Self::Paused { remaining }).into_iter().chain(backoff)
+    }
+
+    /// The refusal while another controller holds this lock.
+    pub fn in_flight(lock: &Lock, now: Timestamp) -> Self {
+        let lock_expires_in = Some(Lock::LEASE.saturating_sub(elapsed(lock.at, now)));
+        Self::InFlight { host: lock.host.clone(), lock_expires_in }
+    }
+}
+
+impl From<NotReleased> for Refusal {
+    fn from(why: NotReleased) -> Self {
+        Self::NotReleased(why)
+    }
+}
+
+impl From<Problem> for Refusal {
+    fn from(problem: Problem) -> Self {
+        Self::Incomplete { problem }
+    }
+}
+
+fn make_room(min: usize) -> String {
+    let lower = if min > 1 { ", or lower the minimum with `dropscale limits`" } else { "" };
+    format!("Add a droplet with `dropscale up`{lower}")
+}
+
+fn at_maximum(max: usize, off: usize) -> String {
+    let reached = format!("the maximum of {} is reached", plural(max, "droplet"));
+    match off {
+        0 => reached,
+        1 => format!("{reached}, but one is off: power it on, or remove it to make room"),
+        _ => format!("{reached}, but {off} are off: power them on, or remove them to make room"),
+    }
+}
+
+fn at_spending_limit(limit: u32, is_price_known: bool) -> String {
+    if is_price_known {
+        return format!("another droplet would exceed the spending limit of ${limit}/mo");
+    }
+    format!("a price is unknown, so the spending limit of ${limit}/mo cannot be checked")
+}
+
+fn guests_stay(guests: usize) -> String {
+    match guests {
+        0 => String::new(),
+        1 => ": the other droplet was not created by dropscale (see `dropscale adopt`)".to_owned(),
+        _ => format!(": the other {guests} droplets were not created by dropscale (see `dropscale adopt`)"),
+    }
+}
+
+fn holder(host: Option<&str>, lock_expires_in: Option<Duration>) -> String {
+    let host = host.map(|host| format!("started on {host}"));
+    let expiry =
+        lock_expires_in.map(|left| format!("if it was interrupted, its lock expires in {}", format_time_left(left)));
+    let all: Vec<String> = host.into_iter().chain(expiry).collect();
+    if all.is_empty() { String::new() } else { format!(" ({})", all.join("; ")) }
+}
+
+pub(super) fn titles(metrics: &[Metric]) -> String {
+    metrics.iter().map(|metric| metric.title()).collect::<Vec<_>>().join(", ")
+}
+
+/// Serializes a remaining time as whole seconds.
+pub(super) fn in_seconds<S: Serializer>(remaining: &Duration, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_u64(seconds_left(*remaining))
+}
+
+#[expect(clippy::ref_option, reason = "serde passes a reference to the field")]
+fn optional_seconds<S: Serializer>(remaining: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
+    remaining.map(seconds_left).serialize(serializer)
+}

@@ -1,0 +1,201 @@
+//! Target tracking: how many droplets keep the metrics at their targets.
+//!
+//! The mean of a metric × the droplets that served is the load of the whole cluster. It stays the same when droplets are
+//! added or removed, so samples from before a change remain valid. Everything is calculated from the samples, so a single
+//! run decides exactly like a program that runs for weeks.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use super::{ForecastMode, Need, Policy, forecast, stepwise};
+use crate::model::cluster::{LoadSample, Metric, Observation, OwnKind, elapsed};
+use crate::util::sort::Sort;
+
+/// The period that decisions are based on.
+const LOOKBACK: Duration = Duration::from_secs(90 * 60);
+
+/// How many steps of the API's metrics have to be fetched for that.
+pub const LOOKBACK_STEPS: u32 = 45;
+
+/// The period over which changes are compared. It always contains a job that runs every hour.
+const CHANGE_WINDOW: Duration = Duration::from_secs(64 * 60);
+
+/// The time from the middle of a sample until a droplet that was added because of it can serve.
+const REACTION_TIME: Duration = Duration::from_secs(4 * 60);
+
+/// A peak exceeds the load by this many times its usual change within the reaction time.
+const PEAK_CHANGES: f64 = 3.0;
+
+/// Peaks may exceed the target by half. With a target of 60% CPU, they reach 90%.
+const PEAK_ALLOWANCE: f64 = 1.5;
+
+/// From this CPU usage on, some of the load cannot be measured.
+const SATURATED_CPU: f64 = 95.0;
+
+/// The estimated load of a saturated cluster, as a multiple of the measured load.
+const HIDDEN_LOAD: f64 = 1.5;
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct TargetRecommendation {
+    /// The desired number of serving droplets, regardless of limits.
+    pub desired: usize,
+    /// What each metric needs, the most demanding first.
+    pub needs: Vec<Need>,
+    /// The metrics without enough data. They prevent scaling down.
+    pub unknown: Vec<Metric>,
+}
+
+/// Recommends a number of droplets, given the past load and the number of droplets that serve or soon will.
+pub fn recommend(observation: &Observation, current: usize, policy: &Policy) -> TargetRecommendation {
+    let (history, now) = (&observation.history, observation.at);
+    let lookback = policy.paced(LOOKBACK);
+    let start = history.partition_point(|sample| elapsed(sample.at, now) > lookback);
+    let history = &history[start..];
+    let mut needs = Vec::new();
+    let mut unknown = Vec::new();
+    for (&metric, &target) in &policy.targets {
+        let need = if stepwise::applies_to(metric) {
+            stepwise::need(history, metric, target, current, policy)
+        } else {
+            let is_full = policy.forecast == ForecastMode::Full && metric.own_kind().is_none();
+            let forecast = is_full.then(|| forecast(observation, metric, target, current, policy)).flatten();
+            need(history, metric, target, policy).map(|need| need.with_forecast(forecast, current))
+        };
+        let need = need.filter(|need| elapsed(need.at, now) <= policy.stale_after);
+        let is_early = |need: &Need| {
+            need.recent < current && calm_known_at(history, metric, policy).is_some_and(|at| at > need.at)
+        };
+        if metric != Metric::Memory && need.as_ref().is_none_or(|need| !need.is_complete || is_early(need)) {
+            unknown.push(metric);
+        }
+        needs.extend(need);
+    }
+    let up = needs.iter().map(|need| need.droplets).max().unwrap_or(0);
+    let down = needs.iter().map(|need| need.recent).max().unwrap_or(0);
+    let can_shrink = unknown.is_empty() && down > 0;
+    let desired = if up > current || !can_shrink { up.max(current) } else { down.min(current) };
+    needs.stable_sort_by_key(|need| {
+        std::cmp::Reverse(if up > current { (need.droplets, 0) } else { (need.recent, need.droplets) })
+    });
+    TargetRecommendation { desired, needs, unknown }
+}
+
+/// Returns when the samples of a user's metric cover `scale_down_after`. Unlike the API, its source may not know the past.
+pub(super) fn calm_known_at(history: &[LoadSample], metric: Metric, policy: &Policy) -> Option<Timestamp> {
+    metric.own_kind()?;
+    let first = history.iter().find(|sample| sample.values.contains_key(&metric))?;
+    // Older samples are not kept.
+    first.at.checked_add(policy.stabilization_down.min(policy.paced(CHANGE_WINDOW))).ok()
+}
+
+/// Returns how many droplets would have kept a metric at its target. `None` without a target, or if more droplets may not help.
+pub fn droplets_at_target(policy: &Policy, metric: Metric, value: f64, serving: f64) -> Option<f64> {
+    let target = policy.targets.get(&metric).filter(|_| !stepwise::applies_to(metric))?;
+    Some(value * serving * hidden_load(metric, value) / target)
+}
+
+/// The load of a saturated cluster cannot be measured, so it is estimated as a multiple of the measured one.
+fn hidden_load(metric: Metric, value: f64) -> f64 {
+    if is_saturated(metric, value) { HIDDEN_LOAD } else { 1.0 }
+}
+
+pub(super) fn is_saturated(metric: Metric, value: f64) -> bool {
+    metric == Metric::Cpu && value >= SATURATED_CPU
+}
+
+/// The load of the whole cluster during one step.
+struct Load {
+    at: Timestamp,
+    /// The metric's mean × the number of serving droplets.
+    total: f64,
+    /// The same without and with the margin of error.
+    low: f64,
+    high: f64,
+}
+
+fn load(sample: &LoadSample, metric: Metric) -> Option<Load> {
+    let estimate = sample.values.get(&metric)?;
+    let scale = sample.serving * hidden_load(metric, estimate.value);
+    let (value, margin) = (estimate.value, estimate.margin);
+    Some(Load { at: sample.at, total: value * scale, low: (value - margin) * scale, high: (value + margin) * scale })
+}
+
+/// The loads of a metric, oldest first, and how to turn them into droplets.
+struct PastLoad {
+    loads: Vec<Load>,
+    /// How much each load differs from the one before the reaction time, if that is known.
+    changes: Vec<Option<f64>>,
+    target: f64,
+    change_window: Duration,
+}
+
+impl PastLoad {
+    fn new(history: &[LoadSample], metric: Metric, target: f64, policy: &Policy) -> Self {
+        let loads: Vec<Load> = history.iter().filter_map(|sample| load(sample, metric)).collect();
+        let reaction_time = policy.paced(REACTION_TIME);
+        let change = |load: &Load| {
+            let earlier = loads.partition_point(|other| elapsed(other.at, load.at) >= reaction_time).checked_sub(1)?;
+            let before = &loads[earlier];
+            // After a gap, nothing is known about the change within the reaction time.
+            (elapsed(before.at, load.at) < reaction_time * 2).then_some(load.total - before.total)
+        };
+        // A queue is the room for peaks itself.
+        let is_queue = metric.own_kind() == Some(OwnKind::Total);
+        let changes = loads.iter().map(|load| change(load).filter(|_| !is_queue)).collect();
+        Self { loads, changes, target, change_window: policy.paced(CHANGE_WINDOW) }
+    }
+
+    /// The number of droplets needed after each step that ended since `start`, and the end of the step.
+    fn counts(&self, start: Timestamp, bound: fn(&Load) -> f64) -> impl Iterator<Item = (usize, Timestamp)> {
+        let first = self.loads.partition_point(|load| load.at < start);
+        (first..self.loads.len()).map(move |i| {
+            let (load, at) = (bound(&self.loads[i]), self.loads[i].at);
+            // Old peaks alone add nothing, however high they were.
+            let peaks = (PEAK_CHANGES * self.usual_change(i)).min(load);
+            let with_peaks = load.max((load + peaks) / PEAK_ALLOWANCE);
+            (round_up(with_peaks / self.target), at)
+        })
+    }
+
+    /// The root mean square of the changes within the reaction time, up to the load with this index.
+    fn usual_change(&self, last: usize) -> f64 {
+        let at = self.loads[last].at;
+        let first = self.loads.partition_point(|load| elapsed(load.at, at) >= self.change_window);
+        let changes = self.changes[first..=last].iter().flatten();
+        let (sum, count) = changes.fold((0.0, 0.0), |(sum, count), change| (sum + change * change, count + 1.0));
+        f64::sqrt(sum / f64::max(count, 1.0))
+    }
+}
+
+/// Calculates what a metric needs whose load is shared by the droplets.
+fn need(history: &[LoadSample], metric: Metric, target: f64, policy: &Policy) -> Option<Need> {
+    let sample = history.iter().rfind(|sample| sample.values.contains_key(&metric))?;
+    let past = PastLoad::new(history, metric, target, policy);
+    let since = |period: Duration| sample.at.checked_sub(period).unwrap_or(sample.at);
+    let (droplets, _) = past.counts(since(policy.stabilization_up), |load| load.low).min()?;
+    let (recent, recent_at) = past.counts(since(policy.stabilization_down), |load| load.high).max()?;
+    let known = sample.share_known(metric);
+    let total = past.loads.last()?.total;
+    let expected_peak = total + PEAK_CHANGES * past.usual_change(past.loads.len() - 1);
+    Some(Need {
+        metric,
+        target,
+        value: sample.values.get(&metric)?.value,
+        forecast: None,
+        peak: (expected_peak > total * PEAK_ALLOWANCE).then_some(expected_peak / sample.serving),
+        serving: sample.serving,
+        at: sample.at,
+        // Data from a minority of the droplets is no reason to add any.
+        droplets: if known < 0.5 { 0 } else { droplets },
+        recent: recent.max(droplets),
+        recent_at,
+        is_complete: known >= 1.0,
+    })
+}
+
+/// Rounds up to at least one droplet. The tolerance only absorbs rounding errors.
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "positive and far below the limit")]
+pub(super) fn round_up(droplets: f64) -> usize {
+    (droplets - 1e-6).ceil().max(1.0) as usize
+}

@@ -1,0 +1,43 @@
+//! What `policy` offers to programs that were written for an earlier version of the library.
+
+pub use super::batches::{release_batches, release_step_duration};
+pub use super::rollout::is_replaceable;
+pub use super::verdict::{CHECKS as RELEASE_CHECKS, differences};
+use super::{NextStep, Rollout, StepAction};
+pub use crate::model::cluster::ReleaseFailure;
+use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, Verdict, Version};
+use crate::model::policy::Policy;
+
+/// The next step of a release.
+#[derive(Debug, Clone, PartialEq)]
+pub enum ReleaseStep {
+    /// Create droplets of this version that take the place of these ones.
+    Add { version: Version, replaced: Vec<DropletId> },
+    /// The new droplets have not served long enough.
+    Wait,
+    /// The new version works.
+    Accept,
+    /// The new version does not work.
+    Reject(ReleaseFailure),
+    /// These droplets have been replaced, or are not needed.
+    Remove(Vec<DropletId>),
+    /// Nothing is left to do.
+    Finish,
+}
+
+/// Returns the next step of the running release without regard to limits, or `None` if none is running.
+pub fn next_release_step(observation: &Observation, spec: &ClusterSpec) -> Option<ReleaseStep> {
+    observation.releasing?;
+    let unlimited = Policy { max: usize::MAX / 2, ..Policy::default() };
+    let Some(rollout) = Rollout::running(observation, spec, &unlimited) else { return Some(ReleaseStep::Finish) };
+    Some(match rollout.step() {
+        _ if observation.replacements().any(Member::is_unfinished) => ReleaseStep::Wait,
+        NextStep::Do(StepAction::Add { version, replaced, .. }) => ReleaseStep::Add { version, replaced },
+        NextStep::Do(StepAction::Judge(Verdict::Fails(why))) => ReleaseStep::Reject(why),
+        NextStep::Do(StepAction::Judge(_)) => ReleaseStep::Accept,
+        NextStep::Do(StepAction::Remove(ids) | StepAction::Discard(ids)) => ReleaseStep::Remove(ids),
+        NextStep::Do(StepAction::Finish) => ReleaseStep::Finish,
+        NextStep::Do(_) => ReleaseStep::Remove(Vec::new()),
+        _ => ReleaseStep::Wait,
+    })
+}

@@ -1,0 +1,178 @@
+//! A running release: which droplets it has to replace, and whether there is room for new ones.
+
+use super::batches::next_batch;
+use crate::model::cluster::{
+    ClusterSpec, DropletId, Image, Member, Observation, Price, Problem, Release, ReleaseKind, ReleaseRecord,
+    ReleaseState, Role, Version,
+};
+use crate::model::policy::{NotChanged, NotReleased, Policy, Refusal};
+use crate::util::sort::Sort;
+
+/// Returns true for clones that a release replaces. Those that a person has protected, powered off or detached stay.
+pub fn is_replaceable(member: &Member, spec: &ClusterSpec) -> bool {
+    member.is_in_rotation() && is_removable(member, spec)
+}
+
+pub(super) fn is_removable(member: &Member, spec: &ClusterSpec) -> bool {
+    let is_base_elsewhere = member.droplet.tags.iter().any(|tag| spec.is_base_tag(tag));
+    member.role == Role::Clone && !member.droplet.is_protected(spec) && !is_base_elsewhere
+}
+
+/// A running release with its cluster, and the limits that apply now.
+pub(crate) struct Rollout<'a> {
+    pub observation: &'a Observation,
+    pub spec: &'a ClusterSpec,
+    pub policy: &'a Policy,
+    pub release: &'a Release,
+    pub record: ReleaseRecord,
+}
+
+impl<'a> Rollout<'a> {
+    pub fn running(observation: &'a Observation, spec: &'a ClusterSpec, policy: &'a Policy) -> Option<Self> {
+        let started = observation.releasing?;
+        // A start can be interrupted before the release is written.
+        let release = observation.release.as_ref().filter(|release| release.number >= started)?;
+        Some(Self { observation, spec, policy, release, record: observation.release_record()? })
+    }
+
+    pub fn target(&self) -> &'a Version {
+        self.release.target()
+    }
+
+    /// Returns true if the cluster had this release before.
+    pub fn is_continued_from(&self, before: &Observation) -> bool {
+        before.release_record().is_some_and(|record| record.id == self.record.id)
+    }
+
+    pub fn is_trial(&self) -> bool {
+        self.release.state == ReleaseState::Trial
+    }
+
+    /// Returns true while the version can be rejected. One that was in use before needs only its health check.
+    pub fn is_judged(&self) -> bool {
+        self.record.kind == ReleaseKind::Release && self.release.state != ReleaseState::Rejected
+    }
+
+    /// Returns true if it only removes a version that has failed or was cancelled.
+    pub fn is_withdrawal(&self) -> bool {
+        self.release.state == ReleaseState::Rejected
+            && matches!(self.record.kind, ReleaseKind::Release | ReleaseKind::Cancel)
+    }
+
+    /// The sizes that new droplets may have instead. Who asks for another size gets exactly that one.
+    pub fn fallback_sizes(&self) -> &'a [String] {
+        if self.observation.is_resized() { &[] } else { &self.spec.clone.fallback_sizes }
+    }
+
+    /// Returns true if a clone is known to have another version than this one.
+    fn differs(&self, clone: &Member, version: &Version) -> bool {
+        let size = &clone.droplet.size.slug;
+        let is_other_size = *size != version.size && !self.fallback_sizes().contains(size);
+        is_other_size || self.observation.image_of(clone).is_some_and(|image| image != version.image)
+    }
+
+    pub fn has_target(&self, clone: &Member) -> bool {
+        !self.differs(clone, self.target()) && !self.is_dropped_by_renewal(clone)
+    }
+
+    pub fn is_outdated(&self, clone: &Member) -> bool {
+        let is_concerned = !self.is_withdrawal() || self.release.other.is_of(&clone.droplet, self.spec) == Some(true);
+        is_concerned && !self.has_target(clone)
+    }
+
+    /// The clones to replace. Those that do not serve come first.
+    pub fn outdated(&self) -> Vec<&'a Member> {
+        let clones = self.observation.members.iter().filter(|member| is_replaceable(member, self.spec));
+        let mut outdated: Vec<&Member> =
+            clones.filter(|clone| clone.replaces.is_none() && self.is_outdated(clone)).collect();
+        outdated.stable_sort_by_key(|clone| clone.serves());
+        outdated
+    }
+
+    /// The base droplet, if it gets requests and runs another version than the clones will.
+    pub fn other_base(&self) -> Option<&'a Member> {
+        let is_other = self.observation.base_image() != Some(self.target().image);
+        self.observation.base_member().filter(|base| base.is_in_rotation() && is_other)
+    }
+
+    pub fn must_retire_base(&self) -> bool {
+        self.record.retires_base && self.other_base().is_some()
+    }
+
+    /// Returns true if the cluster needs one more clone for good: in place of the base droplet, or so that anything serves the version.
+    pub fn needs_lasting_clone(&self) -> bool {
+        let counts = |member: &Member| match member.role {
+            Role::Base => self.other_base().is_none(),
+            Role::Clone => self.has_target(member) || is_replaceable(member, self.spec),
+            Role::Guest => false,
+        };
+        let will_serve = self.observation.members.iter().any(|member| member.is_in_rotation() && counts(member));
+        self.must_retire_base() || !(will_serve || self.is_withdrawal() || self.record.returns_base)
+    }
+
+    /// The price of a new droplet, if known.
+    pub fn price(&self) -> Option<Price> {
+        self.observation.size(&self.target().size)?.price
+    }
+
+    /// Returns for how many new droplets there is room, at least one. The place that `--extra` allows ends with the release.
+    pub fn room(&self, is_lasting: bool) -> Result<usize, Refusal> {
+        let price = self.observation.highest_price(self.price(), self.fallback_sizes());
+        let extra = usize::from(self.release.has_extra && !is_lasting);
+        let (free, limit) = self.policy.free_places(price, extra, self.observation);
+        if free == 0 { Err(limit) } else { Ok(free) }
+    }
+
+    /// Returns the snapshot of new droplets, or why none can be created from it.
+    pub fn require_image(&self) -> Result<&'a Image, Refusal> {
+        let (observation, id) = (self.observation, self.target().image);
+        let Some(image) = observation.image(id) else {
+            let unread = observation.problems.iter().find(|problem| matches!(problem, Problem::SnapshotsUnread { .. }));
+            let deleted = || NotReleased::SnapshotDeleted { id }.into();
+            return Err(unread.cloned().map_or_else(deleted, Refusal::from));
+        };
+        let region = self.spec.clone.region.as_ref().unwrap_or(&observation.require_base(self.spec)?.droplet.region);
+        if !image.regions.is_empty() && !image.regions.contains(region) {
+            return Err(Refusal::SnapshotElsewhere { snapshot: image.name.clone(), region: region.clone() });
+        }
+        Ok(image)
+    }
+
+    /// Refuses if the base droplet could only leave the load balancer by losing the cluster's tag.
+    pub fn check_base_can_leave(&self) -> Result<(), Refusal> {
+        if self.record.retires_base && !self.spec.has_load_balancer() {
+            return Err(Problem::WithoutLoadBalancer.into());
+        }
+        if !self.record.retires_base || !self.observation.leaves_by_tag(self.spec) {
+            return Ok(());
+        }
+        let name = self.observation.require_base(self.spec)?.droplet.name.clone();
+        Err(Refusal::NotChanged { name, why: NotChanged::NeedsTag { tag: self.spec.tag.clone() } })
+    }
+
+    /// Chooses the droplets that get a successor next. Without a clone to replace, that is the base droplet.
+    pub fn next_replaced(&self) -> Result<Vec<DropletId>, Refusal> {
+        let outdated = self.outdated();
+        if outdated.is_empty() && !self.is_trial() && !self.needs_lasting_clone() {
+            return Ok(Vec::new());
+        }
+        self.require_image()?;
+        if outdated.is_empty() {
+            self.check_base_can_leave()?;
+            self.room(self.needs_lasting_clone())?;
+            return Ok(self.observation.base.into_iter().collect());
+        }
+        let room = match self.room(false) {
+            Ok(room) => room,
+            Err(limit) => return self.clone_to_make_room().map(|id| vec![id]).ok_or(limit),
+        };
+        let all = self.observation.members.iter().filter(|member| is_replaceable(member, self.spec)).count();
+        let ids = outdated.iter().map(|clone| clone.droplet.id);
+        if self.is_going_back() {
+            let can_retire = self.must_retire_base() && self.check_base_can_leave().and(self.room(true)).is_ok();
+            return Ok(ids.chain(self.observation.base.filter(|_| can_retire)).take(room).collect());
+        }
+        let batch = if self.is_trial() { 1 } else { next_batch(all, all - outdated.len()) };
+        Ok(ids.take(batch.min(room)).collect())
+    }
+}

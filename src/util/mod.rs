@@ -1,0 +1,10 @@
+//! Small helpers that know nothing about clusters: texts, files as people save them, and time zones.
+
+pub mod glossary;
+pub(crate) mod hang;
+pub(crate) mod input;
+pub(crate) mod sandbox;
+pub(crate) mod sort;
+pub(crate) mod suggest;
+pub(crate) mod text;
+pub(crate) mod zone;
