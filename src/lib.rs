@@ -20,11 +20,12 @@ mod util;
 pub use app::commands;
 #[doc(hidden)]
 pub use app::commands as cli;
+pub use compat::{observe, policy, scaling, setup, worker};
 #[doc(hidden)]
 pub use control::recording;
-pub use control::{backtest, doctor, journal, observe, scaling, setup, worker};
+pub use control::{backtest, doctor, journal};
 pub use io::{cloud, logs, ssh, trace};
 #[doc(hidden)]
 pub use io::{hook, live};
-pub use model::{cluster, findings, policy, release};
+pub use model::{cluster, findings, release};
 pub use util::glossary;

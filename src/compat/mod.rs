@@ -1,35 +1,10 @@
-//! What exists only for programs written against a released version of the library.
+//! What released versions of the library offered, and the program no longer uses. Released types cannot grow, so the program has its own
+//! inputs. The old ones are here, each with a conversion from old to new.
+//!
+//! Each module stands in for the program's module of the same name: it offers all of that, and replaces what has changed since.
 
-mod builder;
-mod controller;
-mod observer;
-mod scaler;
-
-pub use builder::Builder;
-pub use controller::Controller;
-pub use observer::{Observer, read_past_traffic};
-pub use scaler::{Scaler, delete_tags};
-
-use crate::control::next::{Attempts, Goal, Next, due_order, next, release_order};
-use crate::control::scaling::{Change, Operation, Plan};
-use crate::control::worker::Evaluation;
-use crate::model::cluster::ClusterSpec;
-
-impl Evaluation {
-    /// Returns the operation that autoscaling runs now. Unfinished operations come first, but not during a pause or backoff.
-    pub fn due_operation(&self, spec: &ClusterSpec) -> Option<Operation> {
-        due_order(&self.decision, self.situation(spec))?.operation()
-    }
-
-    /// Returns the next step of the running release for autoscaling. Old droplets stay while more are about to be added.
-    pub fn release_step(&self, spec: &ClusterSpec) -> Option<Change> {
-        Some(release_order(&self.decision, self.situation(spec))?.operation()?.change)
-    }
-
-    /// Plans the next step of the running release for the one who requested it, without autoscaling.
-    pub fn plan_requested_release(&self, spec: &ClusterSpec) -> Option<Plan> {
-        let situation = self.situation(spec);
-        let Next::Do(step) = next(&Goal::Release(None), situation, &Attempts::default()) else { return None };
-        situation.plan(&step.order).ok()
-    }
-}
+pub mod observe;
+pub mod policy;
+pub mod scaling;
+pub mod setup;
+pub mod worker;

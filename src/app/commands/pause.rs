@@ -13,7 +13,7 @@ use crate::app::program::json::planned;
 use crate::app::program::options::duration_within;
 use crate::app::program::session::Session;
 use crate::config::{Moment, TimeUse, When};
-use crate::control::scaling::{delete_tags, replaced_pause_tags};
+use crate::control::scaling::{delete_each_tag, replaced_pause_tags};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{DropletId, Pause, elapsed, format_duration};
 use crate::model::policy::Refusal;
@@ -53,7 +53,7 @@ pub async fn pause(time: &When, session: &Session, console: Console) -> Result<E
         return Ok(Exit::Done);
     }
     session.cloud.add_tag(&tag, base).await?;
-    delete_tags(&*session.cloud, &previous).await?;
+    delete_each_tag(&*session.cloud, &previous).await?;
     let name = &session.spec().name;
     let time = match time.duration() {
         Some(time) => format!("for {}", format_duration(time)),
@@ -73,7 +73,7 @@ pub async fn resume(session: &Session, console: Console) -> Result<Exit, Failure
     if show_dry_run(session, console, &tags, None)? {
         return Ok(Exit::Done);
     }
-    delete_tags(&*session.cloud, &tags).await?;
+    delete_each_tag(&*session.cloud, &tags).await?;
     let name = &session.spec().name;
     let message = match observation.pause() {
         Some(_) => format!("Autoscaling of {name} is no longer paused"),

@@ -10,7 +10,7 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::config::Environment;
 use crate::control::journal::{self, Record};
-use crate::control::scaling::{LOCK_USABLE_FOR, delete_tags};
+use crate::control::scaling::{LOCK_USABLE_FOR, delete_each_tag};
 use crate::model::cluster::{Lock, Observation, elapsed, format_duration, format_time_left};
 use crate::model::policy::Refusal;
 
@@ -53,7 +53,7 @@ pub async fn run(
     if session.observer().read().await?.lock().is_some_and(|current| current != lock) {
         return Err(Failure::new(Exit::Refused, "the operation is still running: it has just renewed its lock"));
     }
-    delete_tags(&*session.cloud, &tags).await?;
+    delete_each_tag(&*session.cloud, &tags).await?;
     let finish = session.command_flags.command("doctor --fix");
     report(&format!("Released the lock on {name}. `{finish}` finishes the interrupted operation"), console)
 }

@@ -57,7 +57,6 @@ use schedule::FetchSchedule;
 use trial::TrialReader;
 pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
 
-pub use crate::compat::{Observer, read_past_traffic};
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::model::cluster::{ClusterSpec, DropletId, Metric, Observation, Series};
 

@@ -42,11 +42,6 @@ pub use run::lease::{USABLE_FOR as LOCK_USABLE_FOR, host_name};
 pub(crate) use scaler::ClusterScaler;
 pub use scaler::Nonces;
 
-pub use crate::compat::{Scaler, delete_tags};
-#[doc(hidden)]
-pub use crate::model::findings::{
-    Finding, FindingGroup, FindingKey, FindingKind, Level, ReleaseFinding, findings, group_findings, other_limits,
-};
 pub use crate::model::policy::{NotRemovable, Refusal};
 pub use crate::model::release::Deployment;
 

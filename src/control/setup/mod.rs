@@ -23,7 +23,5 @@ pub(crate) use steps::SNAPSHOT_MONTHLY_PER_GB;
 pub use steps::SetupStep;
 pub(crate) use undo::{TagRemoval, UndoError};
 
-pub use crate::compat::Builder;
-
 #[cfg(test)]
 mod tests;

@@ -33,13 +33,7 @@ pub use event::{Event, EventKind};
 pub use outage::{Outage, Retry};
 pub use release::{ReleaseEnd, ReleaseError};
 pub use start::{ClusterSetup, Handle, Setup, start};
-#[doc(hidden)]
-pub use state::PastMetrics as History;
 pub use state::{
     AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, PastMetrics, Quantity,
     cluster_flag,
 };
-
-pub use crate::compat::Controller;
-#[doc(hidden)]
-pub use crate::control::next::allows_next;

@@ -21,6 +21,3 @@ pub use refusal::{NotChanged, NotReleased, NotRemovable, Refusal};
 pub use schedule::{Limits, Schedule, ScheduleEntry, SchedulePeriod};
 pub use surge::Surge;
 pub use thresholds::{ForecastMode, Policy, ReleasePolicy, ScalingMode, Thresholds};
-
-#[doc(hidden)]
-pub use crate::model::release::moved::*;

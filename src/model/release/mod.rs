@@ -5,17 +5,16 @@
 //! `blockage` finds the way out where it cannot go on, and `progress` has the words.
 
 mod baseline;
-mod batches;
+pub(crate) mod batches;
 mod blockage;
 mod going_back;
-pub(crate) mod moved;
 mod progress;
 mod renewal;
 mod request;
-mod rollout;
+pub(crate) mod rollout;
 mod step;
 mod suspicion;
-mod verdict;
+pub(crate) mod verdict;
 
 pub(crate) use batches::{release_batches, release_step_duration};
 pub use blockage::Blockage;

@@ -132,7 +132,7 @@ impl Rollout<'_> {
     }
 
     /// The next step, without regard to pauses and other operations.
-    pub(super) fn step(&self) -> NextStep {
+    pub(crate) fn step(&self) -> NextStep {
         let step = self.choose_step().and_then(|step| self.check_backoff(&step).map(|()| step));
         self.wait_for_jobs(&step)
             .unwrap_or_else(|| step.unwrap_or_else(|refusal| NextStep::Blocked(self.blockage(refusal))))

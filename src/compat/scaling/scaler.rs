@@ -4,7 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use super::Observer;
+use crate::compat::observe::Observer;
 use crate::control::scaling::{ClusterScaler, Nonces, Operation, OperationState, Order, Reporter, delete_each_tag};
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::ClusterSpec;

@@ -1,8 +1,9 @@
-//! [`Builder`], which names its cloud in its type and is stopped by any future.
+//! Turns an account with a droplet into a cluster.
 
 use std::marker::PhantomData;
 
-use crate::control::setup::{Cluster, ClusterBuilder, Proposal, SetupError};
+use crate::control::setup::ClusterBuilder;
+pub use crate::control::setup::*;
 use crate::control::worker::cancelled_by;
 use crate::io::cloud::Cloud;
 use crate::model::cluster::{Droplet, Image};

@@ -1,10 +1,10 @@
-//! [`Observer`], which names its cloud in its type.
+//! Reads a cluster with as few requests as possible.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::control::observe::{ClusterObserver, MetricSelection, PastTraffic, Samples, read_traffic};
+pub use crate::control::observe::*;
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{ClusterSpec, Metric, Observation, Series};
 

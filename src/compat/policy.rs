@@ -1,14 +1,19 @@
-//! What `policy` offers to programs that were written for an earlier version of the library.
+//! The scaling rule: an observation and a [`Policy`] give a [`Decision`] with all its reasons. It does no I/O and has no clock.
 
-pub use super::batches::{release_batches, release_step_duration};
-pub use super::rollout::is_replaceable;
-pub use super::verdict::{CHECKS as RELEASE_CHECKS, differences};
-use super::{NextStep, Rollout, StepAction};
+#[doc(hidden)]
 pub use crate::model::cluster::ReleaseFailure;
 use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, Verdict, Version};
-use crate::model::policy::Policy;
+pub use crate::model::policy::*;
+use crate::model::release::{NextStep, Rollout, StepAction};
+#[doc(hidden)]
+pub use crate::model::release::{
+    batches::{release_batches, release_step_duration},
+    rollout::is_replaceable,
+    verdict::{CHECKS as RELEASE_CHECKS, differences},
+};
 
 /// The next step of a release.
+#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq)]
 pub enum ReleaseStep {
     /// Create droplets of this version that take the place of these ones.
@@ -26,6 +31,7 @@ pub enum ReleaseStep {
 }
 
 /// Returns the next step of the running release without regard to limits, or `None` if none is running.
+#[doc(hidden)]
 pub fn next_release_step(observation: &Observation, spec: &ClusterSpec) -> Option<ReleaseStep> {
     observation.releasing?;
     let unlimited = Policy { max: usize::MAX / 2, ..Policy::default() };

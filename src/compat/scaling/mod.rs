@@ -1,0 +1,11 @@
+//! Adds and removes clones, and finishes operations that were interrupted. A [`Scaler`] runs an [`Operation`].
+
+mod scaler;
+
+pub use scaler::{Scaler, delete_tags};
+
+pub use crate::control::scaling::*;
+#[doc(hidden)]
+pub use crate::model::findings::{
+    Finding, FindingGroup, FindingKey, FindingKind, Level, ReleaseFinding, findings, group_findings, other_limits,
+};
