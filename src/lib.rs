@@ -17,10 +17,9 @@ pub mod simulator;
 pub mod tui;
 mod util;
 
-pub use app::commands;
 #[doc(hidden)]
-pub use app::commands as cli;
-pub use compat::{observe, policy, scaling, setup, worker};
+pub use compat::commands as cli;
+pub use compat::{commands, observe, policy, scaling, setup, worker};
 #[doc(hidden)]
 pub use control::recording;
 pub use control::{backtest, doctor, journal};

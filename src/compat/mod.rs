@@ -3,6 +3,7 @@
 //!
 //! Each module stands in for the program's module of the same name: it offers all of that, and replaces what has changed since.
 
+pub mod commands;
 pub mod observe;
 pub mod policy;
 pub mod scaling;

@@ -57,6 +57,14 @@ impl From<Moment> for When {
 }
 
 impl When {
+    pub fn since(text: &str) -> Result<Self, String> {
+        Self::parse(text, TimeUse::Since)
+    }
+
+    pub fn until(text: &str) -> Result<Self, String> {
+        Self::parse(text, TimeUse::Until)
+    }
+
     pub fn parse(text: &str, purpose: TimeUse) -> Result<Self, String> {
         let text = text.trim();
         if text.len() > MAX_LENGTH {

@@ -44,14 +44,14 @@ pub struct BacktestArgs {
     pub capacity: Option<f64>,
 }
 
-fn percent(text: &str) -> Result<f64, String> {
+pub fn percent(text: &str) -> Result<f64, String> {
     positive(text)
         .ok()
         .filter(|value| (1.0..=100.0).contains(value))
         .ok_or_else(|| "expected a number from 1 to 100".to_owned())
 }
 
-fn positive(text: &str) -> Result<f64, String> {
+pub fn positive(text: &str) -> Result<f64, String> {
     let value = text.trim().parse().ok().filter(|value: &f64| value.is_finite() && *value >= 0.01);
     value.ok_or_else(|| "expected a positive number".to_owned())
 }

@@ -3,7 +3,7 @@
 
 mod kept_logs;
 
-use clap::{ArgMatches, Args, Command, FromArgMatches};
+use clap::Args;
 use serde_json::{Value, json};
 
 use super::scale::{CONFIRMED, Preview, reporter};
@@ -44,12 +44,6 @@ pub struct DeployArgs {
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long)]
     pub yes: bool,
-}
-
-/// The flags that [`DeployArgs`] has no field for.
-#[derive(Debug, Clone, Copy, Default, Args)]
-#[command(about = None, long_about = None, next_help_heading = None)]
-pub struct DeployFlags {
     /// Replace the clones although the snapshot is in use, for new SSH keys or user data. Takes no new snapshot
     #[arg(long, conflicts_with = "undo")]
     renew: bool,
@@ -58,31 +52,22 @@ pub struct DeployFlags {
     keep_logs: bool,
 }
 
-pub fn add_flags(deploy: Command) -> Command {
-    let about = deploy.get_about().cloned().unwrap_or_default();
-    DeployFlags::augment_args(deploy).about(about)
-}
-
-pub fn flags(matches: &ArgMatches) -> Result<DeployFlags, clap::Error> {
-    matches.subcommand_matches("deploy").map_or(Ok(DeployFlags::default()), DeployFlags::from_arg_matches)
-}
-
 /// A repeated job must not replace each clone twice.
 const ONLY_CONTINUED: &str = "this continues an earlier renewal, whose new clones stay. If you have changed keys or user data since \
                               its start, run the command again afterwards";
 
-pub async fn run(args: &DeployArgs, flags: DeployFlags, session: &Session, console: Console) -> Result<Exit, Failure> {
-    if flags.keep_logs {
+pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
+    if args.keep_logs {
         session.last_words.start_collecting();
     }
-    let mut command = DeployCommand { args, flags, session, console, signals: None };
+    let mut command = DeployCommand { args, session, console, signals: None };
     let mut controller = session.scaling_controller();
     let result = loop {
         if let Some(result) = Box::pin(command.release(&mut controller)).await.transpose() {
             break result;
         }
     };
-    if flags.keep_logs {
+    if args.keep_logs {
         let has_removed_bad_clones = result == Ok(if args.undo { Exit::Done } else { Exit::Failed });
         kept_logs::report(has_removed_bad_clones && !session.dry_run, session, console);
     }
@@ -91,7 +76,6 @@ pub async fn run(args: &DeployArgs, flags: DeployFlags, session: &Session, conso
 
 struct DeployCommand<'a> {
     args: &'a DeployArgs,
-    flags: DeployFlags,
     session: &'a Session,
     console: Console,
     /// From the confirmation on.
@@ -112,7 +96,7 @@ impl DeployCommand<'_> {
             plan => plan?,
         };
         let running = Rollout::running(&observation, session.spec(), session.policy());
-        let continued = running.filter(|it| self.flags.renew && deployment.is_part_of(it));
+        let continued = running.filter(|it| self.args.renew && deployment.is_part_of(it));
         let renews_later = continued.as_ref().is_some_and(|it| !it.is_renewal());
         if renews_later {
             plan.text.push_str(" Then renew all clones, since some of them are older than this command.");
@@ -162,12 +146,12 @@ impl DeployCommand<'_> {
                 Deployment::of(&image.map_err(|_| no_snapshot(name, observation))?, size, observation, spec)?
             }
             (None, Some(running)) => running,
-            (None, None) if self.flags.renew => {
+            (None, None) if self.args.renew => {
                 Deployment::of(observation.require_snapshot(spec).map_err(Refusal::from)?, size, observation, spec)?
             }
             (None, None) => Deployment::of_new_snapshot(size, observation, spec)?,
         };
-        let deployment = if self.flags.renew { deployment.renewing() } else { deployment };
+        let deployment = if self.args.renew { deployment.renewing() } else { deployment };
         Ok(Deployment { is_strict: args.strict, ..deployment }.with_options(args.extra, args.retire_base))
     }
 
@@ -247,7 +231,7 @@ impl DeployCommand<'_> {
             || "the release has not started".to_owned(),
             |running| {
                 let back = if running.is_judged() { ". To go back, run `dropscale deploy --undo`" } else { "" };
-                let logs = if self.flags.keep_logs { ". To keep logs, pass --keep-logs again" } else { "" };
+                let logs = if self.args.keep_logs { ". To keep logs, pass --keep-logs again" } else { "" };
                 format!("the release has not ended: {}{logs}{back}", running.continuation())
             },
         );

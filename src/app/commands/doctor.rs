@@ -2,9 +2,10 @@
 
 use std::cmp::Reverse;
 use std::fmt::Write;
+use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{ArgMatches, Args, Command, FromArgMatches};
+use clap::{Args, ValueHint};
 use serde_json::{Value, json};
 
 use super::operator::Operator;
@@ -31,6 +32,7 @@ use crate::model::policy::Refusal;
 use crate::util::sort::Sort;
 
 #[derive(Debug, Clone, Default, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub struct DoctorArgs {
     /// Finish or undo interrupted operations and delete expired tags
     #[arg(long, group = "change")]
@@ -41,29 +43,18 @@ pub struct DoctorArgs {
     /// Do not ask for confirmation. Required without a terminal
     #[arg(short, long, requires = "change")]
     pub yes: bool,
-}
-
-/// What `doctor` only tries on request, since others notice it.
-#[derive(Debug, Clone, Copy, Default, Args)]
-pub struct Trials {
+    /// Write to this file how the API behaves in your account, without names, addresses or IDs. Needs only a token
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "fix")]
+    pub report: Option<PathBuf>,
     /// Log in to the base droplet as you, to look for a database and cron jobs, and to try the key for hooks and the fast path
-    #[arg(long, conflicts_with_all = ["change", "report"], help_heading = None)]
+    #[arg(long, conflicts_with_all = ["change", "report"])]
     ssh: bool,
     /// Send a test to the receivers of notifications
-    #[arg(long, conflicts_with_all = ["change", "report"], help_heading = None)]
+    #[arg(long, conflicts_with_all = ["change", "report"])]
     notify: bool,
 }
 
-pub fn add_flags(doctor: Command) -> Command {
-    let about = doctor.get_about().cloned().unwrap_or_default();
-    Trials::augment_args(doctor).about(about)
-}
-
-pub fn trials(matches: &ArgMatches) -> Result<Trials, clap::Error> {
-    matches.subcommand_matches("doctor").map_or_else(|| Ok(Trials::default()), Trials::from_arg_matches)
-}
-
-pub async fn run(args: &DoctorArgs, trials: Trials, session: &Session, console: Console) -> Result<Exit, Failure> {
+pub async fn run(args: &DoctorArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     if args.rehearse {
         return Box::pin(rehearse::run(args.yes, None, session, console)).await;
     }
@@ -84,7 +75,7 @@ pub async fn run(args: &DoctorArgs, trials: Trials, session: &Session, console: 
     };
     let observation = &evaluation.observation;
     let mut found = check(session, &evaluation).await;
-    found.extend(Box::pin(run_trials(trials, observation, session, console)).await?);
+    found.extend(Box::pin(run_requested_checks(args, observation, session, console)).await?);
     found.stable_sort_by_key(|diagnosis| Reverse(diagnosis.level));
     let is_half_done = observation.members.iter().any(|it| it.stage().needs_operation() || it.is_rolling());
     if let Some(lock) = observation.lock().filter(|_| args.fix && is_half_done) {
@@ -116,14 +107,15 @@ pub async fn run(args: &DoctorArgs, trials: Trials, session: &Session, console: 
     Ok(exit_code(&found))
 }
 
-async fn run_trials(
-    trials: Trials,
+/// Others notice these checks, so they only run on request.
+async fn run_requested_checks(
+    args: &DoctorArgs,
     observation: &Observation,
     session: &Session,
     console: Console,
 ) -> Result<Vec<Diagnosis>, Failure> {
     let (spec, mut found) = (session.spec(), Vec::new());
-    if trials.notify {
+    if args.notify {
         if session.dry_run {
             return Err(Refusal::DryRun.into());
         }
@@ -139,7 +131,7 @@ async fn run_trials(
             return Err(Failure::new(Exit::Usage, "there is no receiver. docs/production.md explains [[notify]]"));
         }
     }
-    if let Some(base) = observation.base_member().filter(|_| trials.ssh) {
+    if let Some(base) = observation.base_member().filter(|_| args.ssh) {
         console.progress("Logging in …");
         let hooks = session.client.hooks().of_cluster(&spec.name);
         found.extend(check_by_login(&session.config.ssh, &base.droplet, &hooks, session.policy().fast_path).await);

@@ -2,8 +2,10 @@
 
 use std::fmt::Write;
 
-use clap::Command;
 use clap::builder::styling::{AnsiColor, Styles};
+use clap::{Command, Subcommand};
+
+use super::CliCommand;
 
 pub const STYLES: Styles = Styles::styled()
     .header(AnsiColor::Green.on_default().bold())
@@ -69,13 +71,13 @@ const SECTIONS: [HelpSection; 6] = [
 ];
 
 /// Lists the commands of the short help.
-pub fn common_commands(program: &Command) -> String {
-    list(program, |section| section.common.to_vec())
+pub fn common_commands() -> String {
+    list(|section| section.common.to_vec())
 }
 
 /// Lists the commands of the long help.
-pub fn all_commands(program: &Command) -> String {
-    list(program, |section| [section.common, section.rare].concat())
+pub fn all_commands() -> String {
+    list(|section| [section.common, section.rare].concat())
 }
 
 /// The names of all commands, in the order of the help.
@@ -91,7 +93,8 @@ pub fn long_end() -> String {
     )
 }
 
-fn list(program: &Command, select: fn(&HelpSection) -> Vec<&'static str>) -> String {
+fn list(select: fn(&HelpSection) -> Vec<&'static str>) -> String {
+    let program = CliCommand::augment_subcommands(Command::new("dropscale"));
     let (header, literal) = (STYLES.get_header(), STYLES.get_literal());
     let width = SECTIONS.iter().flat_map(select).map(str::len).max().unwrap_or_default();
     let mut text = String::new();

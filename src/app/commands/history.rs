@@ -24,7 +24,7 @@ use super::text::TextTable;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::{Global, OutputFormat};
-use crate::config::{self, Config, Environment, Moment, When};
+use crate::config::{self, Config, Environment, When};
 use crate::control::journal::{self, Record, RecordKind, SERVICE_FOLDER, Tail};
 use crate::control::observe::{ClusterObserver, MetricSelection};
 use crate::control::recording::{LastWords, RecordedEvent, RecordedPeriod};
@@ -38,8 +38,8 @@ use crate::util::sort::Sort;
 #[derive(Debug, Clone, Default, Args)]
 pub struct HistoryArgs {
     /// Only show this period, such as 24h, 7d or 2026-11-28
-    #[arg(long, value_name = "TIME", value_parser = Moment::parse_past)]
-    pub since: Option<Moment>,
+    #[arg(long, value_name = "TIME", value_parser = When::since, allow_hyphen_values = true)]
+    pub since: Option<When>,
     /// Only show the latest entries
     #[arg(long, value_name = "NUMBER")]
     pub limit: Option<usize>,
@@ -85,7 +85,6 @@ enum HistoryEntry {
 
 pub async fn run(
     args: &HistoryArgs,
-    since: Option<When>,
     global: &Global,
     environment: &Environment,
     console: Console,
@@ -111,7 +110,7 @@ pub async fn run(
         Err(_) => CloudHistory::default(),
     };
     let schedule = config.as_ref().map(|config| config.cluster().policy.schedule.clone()).unwrap_or_default();
-    let start = since.map(|since| find_start(&since, Timestamp::now(), &schedule, console)).transpose()?;
+    let start = args.since.as_ref().map(|since| find_start(since, Timestamp::now(), &schedule, console)).transpose()?;
     let mut identity = Identity::new(&cloud, &records, &folder, config.as_ref().ok());
     let recorded = config.as_ref().ok().filter(|_| args.details);
     let recorded =

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use clap::{ArgMatches, Args, Command, FromArgMatches, ValueEnum};
+use clap::{Args, ValueEnum};
 use serde_json::{Map, Value, json};
 use tokio::time::{Instant, sleep};
 
 use crate::app::program::console::{Console, pretty};
 use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::lookup::Sought;
 use crate::app::program::subject::{Subject, WatchedGroup};
 use crate::io::ssh::{Routes, Ssh, SshError};
 use crate::model::cluster::{
@@ -17,8 +18,6 @@ use crate::model::cluster::{
 };
 use crate::model::policy::Refusal;
 use crate::util::text::escape;
-
-const NAME: &str = "hosts";
 
 /// Whoever waits for a clone that DigitalOcean has created continues with it within this many refreshes, even if reads are late.
 const REFRESHES_TO_CONTINUE: u32 = 4;
@@ -31,6 +30,14 @@ pub struct HostsArgs {
     /// Wait for a running operation, so that a clone that is being added is listed
     #[arg(long)]
     wait: bool,
+    /// Any droplet, load balancer, Autoscale Pool or tag of the account [default: the cluster]
+    pub name: Option<String>,
+}
+
+impl HostsArgs {
+    pub fn target(&self) -> Sought<'_> {
+        Sought::named(self.name.as_deref(), &[])
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -44,15 +51,6 @@ enum HostsFormat {
     /// A file for ssh -F, or for Include
     #[value(alias = "ssh_config")]
     SshConfig,
-}
-
-pub fn command() -> Command {
-    HostsArgs::augment_args(Command::new(NAME)).about("List the droplets for a deploy tool, such as Ansible")
-}
-
-/// Returns the arguments if this is the command of a command line.
-pub fn args(matches: &ArgMatches) -> Option<Result<HostsArgs, clap::Error>> {
-    matches.subcommand_matches(NAME).map(HostsArgs::from_arg_matches)
 }
 
 struct ListedHost<'a> {

@@ -1,6 +1,6 @@
 //! `info`: shows the configuration, the origin of each value, and the cloud resources that it refers to.
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
+use clap::Args;
 use serde_json::json;
 
 use super::{Global, text};
@@ -13,13 +13,11 @@ use crate::app::service::find_config_in_use;
 use crate::config::{Environment, Flags, ProgramConfig};
 use crate::io::cloud::DynCloud;
 
-pub fn add_flag(info: Command) -> Command {
-    let help = "Only check the configuration. Needs no token, and sends no request";
-    info.arg(Arg::new("check").long("check").action(ArgAction::SetTrue).help_heading(None).help(help))
-}
-
-pub fn is_check(matches: &ArgMatches) -> bool {
-    matches.subcommand_matches("info").is_some_and(|info| info.get_flag("check"))
+#[derive(Debug, Clone, Default, Args)]
+pub struct InfoArgs {
+    /// Only check the configuration. Needs no token, and sends no request
+    #[arg(long)]
+    pub check: bool,
 }
 
 /// Fails if the service would not start with the configuration.

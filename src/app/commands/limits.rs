@@ -14,7 +14,7 @@ use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json};
-use crate::config::{Moment, When};
+use crate::config::When;
 use crate::control::scaling::{Change, Order};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{Observation, TemporaryLimits};
@@ -29,22 +29,22 @@ pub struct LimitsArgs {
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1000), requires = "until")]
     pub max: Option<u16>,
     /// When they end: a time such as "tomorrow 6am", or a duration such as 12h
-    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
-    pub until: Option<Moment>,
+    #[arg(long, value_name = "TIME", value_parser = When::until)]
+    pub until: Option<When>,
     /// End them now
     #[arg(long, conflicts_with_all = ["min", "max", "until"])]
     pub end: bool,
 }
 
-pub async fn run(args: &LimitsArgs, until: Option<When>, session: &Session, console: Console) -> Result<Exit, Failure> {
+pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let observation = session.observer().read().await?;
-    let limits = match until {
+    let limits = match &args.until {
         _ if args.end && observation.limits.is_empty() && observation.lost.limits.is_empty() => {
             return report("There are no temporary limits", console);
         }
         _ if args.end => None,
         Some(until) => {
-            note_meaning(&until, console);
+            note_meaning(until, console);
             let policy = session.policy().in_force(&observation);
             let at = session.client.clock().now();
             let until =

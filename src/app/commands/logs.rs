@@ -12,9 +12,10 @@ use serde_json::json;
 use super::find::{DropletChoice, find_start, refreshes};
 use crate::app::program::console::{Console, Ink};
 use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::lookup::Sought;
 use crate::app::program::options::OutputFormat;
 use crate::app::program::subject::Subject;
-use crate::config::{Moment, When};
+use crate::config::When;
 use crate::io::logs::{Collector, LogBatch, LogEnd, LogLine, LogNotice, LogQuery, MAX_DROPLETS, Severity};
 use crate::model::cluster::{Droplet, DropletId, LogSource, Outliers};
 use crate::model::policy::Refusal;
@@ -25,8 +26,8 @@ pub struct LogsArgs {
     #[arg(short, long)]
     pub follow: bool,
     /// How far to go back, such as 2h, 18:00 or "yesterday 6pm"
-    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = Moment::parse_past)]
-    pub since: Moment,
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = When::since, allow_hyphen_values = true)]
+    pub since: When,
     /// Only show lines with this text, in upper or lower case
     #[arg(long, value_name = "TEXT")]
     pub grep: Option<String>,
@@ -42,6 +43,14 @@ pub struct LogsArgs {
     /// Read the output of this command, such as "docker logs -f -t app"
     #[arg(long, group = "source")]
     pub command: Option<String>,
+    /// Any droplet, load balancer, Autoscale Pool or tag of the account [default: the cluster]
+    pub name: Option<String>,
+}
+
+impl LogsArgs {
+    pub fn target(&self) -> Sought<'_> {
+        Sought::named(self.name.as_deref(), &self.on)
+    }
 }
 
 /// The most lines from the past, of all droplets together.
@@ -50,13 +59,7 @@ const MAX_PAST_LINES_WHEN_FOLLOWING: usize = 10_000;
 
 const REMOVED: &str = "The logs of removed droplets are gone";
 
-pub async fn run(
-    args: &LogsArgs,
-    since: &When,
-    subject: Subject<'_>,
-    is_dry_run: bool,
-    console: Console,
-) -> Result<Exit, Failure> {
+pub async fn run(args: &LogsArgs, subject: Subject<'_>, is_dry_run: bool, console: Console) -> Result<Exit, Failure> {
     // `--command` can change a droplet, so it is restricted like `run`.
     if let Some(refusal) = args.command.as_ref().and(Refusal::from_flags(subject.config().read_only, is_dry_run)) {
         return Err(refusal.into());
@@ -70,7 +73,7 @@ pub async fn run(
     if args.command.is_some() && !is_one_droplet {
         choice = choice.without_guests(&observation, console);
     }
-    let query = query(args, subject, find_start(since, observation.at, &subject.policy().schedule, console)?);
+    let query = query(args, subject, find_start(&args.since, observation.at, &subject.policy().schedule, console)?);
     if args.on.is_empty() && observation.last_scaled_at().is_some_and(|at| at > query.since) {
         console.note(&format!("The cluster was scaled in this period. {REMOVED}"));
     }

@@ -12,7 +12,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::json::planned;
 use crate::app::program::options::duration_within;
 use crate::app::program::session::Session;
-use crate::config::{Moment, TimeUse, When};
+use crate::config::{TimeUse, When};
 use crate::control::scaling::{delete_each_tag, replaced_pause_tags};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{DropletId, Pause, elapsed, format_duration};
@@ -21,15 +21,11 @@ use crate::model::policy::Refusal;
 #[derive(Debug, Clone, Args)]
 pub struct PauseArgs {
     /// How long to pause, such as 2h, or until when, such as 18:00. At most 30d
-    #[arg(value_parser = pause_time)]
-    pub time: Moment,
+    #[arg(value_parser = parse_pause_time)]
+    pub time: When,
 }
 
-fn pause_time(text: &str) -> Result<Moment, String> {
-    parse_time(text)?.duration().map_or_else(|| Moment::parse(text), |time| Ok(Moment::After(time)))
-}
-
-pub fn parse_time(text: &str) -> Result<When, String> {
+pub fn parse_pause_time(text: &str) -> Result<When, String> {
     let when = When::parse(text, TimeUse::Pause)?;
     if let Some(time) = when.duration() {
         duration_within(&format!("{}s", time.as_secs()), Duration::from_secs(60), Pause::LONGEST)?;
@@ -38,7 +34,7 @@ pub fn parse_time(text: &str) -> Result<When, String> {
 }
 
 /// Pauses autoscaling. A new pause replaces the previous one.
-pub async fn pause(time: &When, session: &Session, console: Console) -> Result<Exit, Failure> {
+pub async fn pause(PauseArgs { time }: &PauseArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     note_meaning(time, console);
     let observation = session.observer().read().await?;
     let base = observation.require_base(session.spec()).map_err(Refusal::from)?.droplet.id;
@@ -105,14 +101,4 @@ pub(super) fn show_dry_run(
 pub(super) fn report(message: &str, console: Console) -> Result<Exit, Failure> {
     console.show(|| json!({ "success": true, "msg": message }), || format!("{message}\n"))?;
     Ok(Exit::Done)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pause_with_seconds_is_a_duration() {
-        assert_eq!(pause_time("02:00:00"), Ok(Moment::After(Duration::from_secs(7200))));
-    }
 }

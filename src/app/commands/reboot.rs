@@ -1,6 +1,6 @@
 //! `reboot`: reboots a droplet while it is out of service.
 
-use clap::{ArgMatches, Args, Command, FromArgMatches};
+use clap::Args;
 
 use super::find::find_member;
 use super::scale::{self, DropletArgs};
@@ -10,8 +10,6 @@ use crate::app::program::session::Session;
 use crate::control::scaling::Intent;
 use crate::io::cloud::RebootMethod;
 use crate::model::cluster::Role;
-
-const NAME: &str = "reboot";
 
 #[derive(Debug, Clone, Args)]
 pub struct RebootArgs {
@@ -23,15 +21,6 @@ pub struct RebootArgs {
     /// Reboot a worker although it may have jobs. --yes does not confirm that
     #[arg(long)]
     interrupt_jobs: bool,
-}
-
-pub fn command() -> Command {
-    RebootArgs::augment_args(Command::new(NAME)).about("Reboot a droplet outside the load balancer, and put it back")
-}
-
-/// Returns the arguments if this is the command of a command line.
-pub fn args(matches: &ArgMatches) -> Option<Result<RebootArgs, clap::Error>> {
-    matches.subcommand_matches(NAME).map(RebootArgs::from_arg_matches)
 }
 
 pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Result<Exit, Failure> {

@@ -2,9 +2,8 @@
 
 use std::fs::{self, File};
 use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use clap::{Arg, ArgMatches, Command, ValueHint, value_parser};
 use serde_json::json;
 
 use super::text::{TextTable, plain};
@@ -20,18 +19,6 @@ use crate::io::cloud::digitalocean::Client;
 
 /// The first bytes of every report.
 const START: &[u8] = b"{\n  \"dropscale_report\"";
-
-pub fn add_flag(doctor: Command) -> Command {
-    let help =
-        "Write to this file how the API behaves in your account, without names, addresses or IDs. Needs only a token";
-    let flag = Arg::new("report").long("report").value_name("FILE").value_parser(value_parser!(PathBuf));
-    doctor.arg(flag.value_hint(ValueHint::FilePath).conflicts_with("fix").help_heading(None).help(help))
-}
-
-/// Returns the value of the flag.
-pub fn path(matches: &ArgMatches) -> Option<&Path> {
-    matches.subcommand_matches("doctor")?.get_one::<PathBuf>("report").map(PathBuf::as_path)
-}
 
 /// Runs the command. A rehearsal keeps standard output for its own result.
 pub async fn run(

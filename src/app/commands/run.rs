@@ -18,6 +18,7 @@ use super::scale::confirm;
 use super::stdin::{check_unused_input, read_input};
 use crate::app::program::console::{Console, Ink, Style};
 use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::lookup::Sought;
 use crate::app::program::options::interval;
 use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
@@ -45,9 +46,20 @@ pub struct RunArgs {
     /// With --rolling, how many droplets at a time
     #[arg(long, value_name = "NUMBER", requires = "rolling", default_value = "1")]
     pub batch: std::num::NonZeroUsize,
+    /// Any droplet, load balancer, Autoscale Pool or tag of the account [default: the cluster]
+    pub name: Option<String>,
     /// A program and its arguments, or one quoted line for the shell
     #[arg(last = true, required = true)]
     pub command: Vec<String>,
+    /// Outside the cluster, run without asking
+    #[arg(short, long)]
+    pub yes: bool,
+}
+
+impl RunArgs {
+    pub fn target(&self) -> Sought<'_> {
+        Sought::named(self.name.as_deref(), &self.on)
+    }
 }
 
 /// Commands that run at once. Each needs a few of the 256 files that macOS lets a process open.
@@ -59,14 +71,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The largest group is only counted if it has more droplets than this.
 const MAX_NAMES: usize = 3;
 
-/// Runs the command. Outside the cluster, it asks first unless `yes` is set.
-pub async fn run(
-    args: &RunArgs,
-    subject: Subject<'_>,
-    yes: bool,
-    is_dry_run: bool,
-    console: Console,
-) -> Result<Exit, Failure> {
+pub async fn run(args: &RunArgs, subject: Subject<'_>, is_dry_run: bool, console: Console) -> Result<Exit, Failure> {
     let session = match subject {
         Subject::Cluster(session) => Some(session),
         Subject::Group(_) if args.rolling => {
@@ -102,7 +107,7 @@ pub async fn run(
         return Ok(Exit::Done);
     }
     if session.is_none() && !droplets.is_empty() {
-        confirm(yes, &format!("Run `{}` on {}?", escape(&command), names(&droplets)), console)?;
+        confirm(args.yes, &format!("Run `{}` on {}?", escape(&command), names(&droplets)), console)?;
     }
     let ssh = &subject.config().ssh;
     let (results, failure) = match rolling {

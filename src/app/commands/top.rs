@@ -13,6 +13,7 @@ use super::find::{DropletChoice, refreshes};
 use super::text::{TextTable, plain};
 use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::lookup::Sought;
 use crate::app::program::options::OutputFormat;
 use crate::app::program::subject::Subject;
 use crate::io::cloud::SystemClock;
@@ -25,6 +26,14 @@ pub struct TopArgs {
     /// Without a terminal, print a sample every second until stopped
     #[arg(short, long)]
     pub watch: bool,
+    /// Any droplet, load balancer, Autoscale Pool or tag of the account [default: the cluster]
+    pub name: Option<String>,
+}
+
+impl TopArgs {
+    pub fn target(&self) -> Sought<'_> {
+        Sought::named(self.name.as_deref(), &[])
+    }
 }
 
 const MAX_PROGRAMS: usize = 10;

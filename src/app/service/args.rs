@@ -28,7 +28,7 @@ pub struct AutoArgs {
 }
 
 /// Parses the address of a server, such as `localhost:9184`.
-fn listen_address(text: &str) -> Result<SocketAddr, String> {
+pub fn listen_address(text: &str) -> Result<SocketAddr, String> {
     if let Some(port) = text.strip_prefix(':') {
         return Err(format!("write 127.0.0.1:{port} for this machine only, or 0.0.0.0:{port} for all"));
     }

@@ -23,7 +23,7 @@ use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use tokio::time::{MissedTickBehavior, interval};
 
 use self::alerts::{Alerts, Notification};
-pub use self::args::AutoArgs;
+pub use self::args::{AutoArgs, listen_address};
 use self::clusters::Clusters;
 pub(crate) use self::config_in_use::find_config_in_use;
 use self::notify::Notifier;
