@@ -48,8 +48,9 @@ fn imports_point_one_way() {
             continue;
         }
         let code = text.split("#[cfg(test)]").next().unwrap();
-        // What has moved can still be found in its old place.
-        let code = code.replace("#[doc(hidden)]\npub use crate::", "").replace("pub use crate::compat::", "");
+        // Two released outputs hold released inputs, and `tui` cannot have a stand-in, since the folder has its public name.
+        let code =
+            code.replace("use crate::compat::scaling as released;", "").replace("pub use crate::compat::tui::", "");
         for import in code.split("crate::").skip(1) {
             assert!(place(import) <= place(&file.replace('/', "::")), "{file} imports {import:.40}");
         }

@@ -8,4 +8,5 @@ pub mod observe;
 pub mod policy;
 pub mod scaling;
 pub mod setup;
+pub mod tui;
 pub mod worker;

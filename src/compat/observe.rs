@@ -9,7 +9,7 @@ use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{ClusterSpec, Metric, Observation, Series};
 
 /// Reads one cluster repeatedly.
-pub struct Observer<C>(pub(super) ClusterObserver, PhantomData<Arc<C>>);
+pub struct Observer<C>(pub(crate) ClusterObserver, PhantomData<Arc<C>>);
 
 impl<C: Cloud> Observer<C> {
     pub fn new(cloud: Arc<C>, spec: Arc<ClusterSpec>, selection: MetricSelection) -> Self {

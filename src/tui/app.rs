@@ -29,7 +29,6 @@ use super::replay_feed::RecordedPast;
 use super::tab::Tab;
 use super::view::{Context, Settings, Targets, Task, View};
 use crate::config::keymap::KeyAction;
-use crate::control::scaling::Order;
 use crate::control::worker::{AppState, ClusterState, Command};
 use crate::model::cluster::DropletId;
 
@@ -99,7 +98,6 @@ pub struct App {
     reads_logs: bool,
     live_request: Option<LiveRequest>,
     tasks: Vec<Task>,
-    orders: Vec<(usize, Order)>,
 }
 
 impl App {
@@ -144,7 +142,6 @@ impl App {
             reads_logs: false,
             live_request: None,
             tasks: Vec::new(),
-            orders: Vec::new(),
         };
         app.open_first_page(None);
         app.update_time();
@@ -231,19 +228,14 @@ impl App {
     }
 
     /// Returns what the event loop has to do.
-    pub fn take_tasks(&mut self) -> Vec<Task> {
+    #[doc(hidden)]
+    pub fn drain_tasks(&mut self) -> Vec<Task> {
         self.inspect_droplet();
         self.report_shown();
         if self.tab() != Tab::Logs && mem::take(&mut self.reads_logs) {
             self.tasks.push(Task::ReadLogs(None));
         }
         mem::take(&mut self.tasks)
-    }
-
-    /// Returns the confirmed operations that no [`Task`] can express, each with the index of its cluster.
-    #[doc(hidden)]
-    pub fn take_orders(&mut self) -> Vec<(usize, Order)> {
-        mem::take(&mut self.orders)
     }
 
     fn set_paused(&mut self, is_paused: bool) {

@@ -8,7 +8,7 @@ use super::tab::Tab;
 use super::view::Context;
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::config::{TimeUse, When};
-use crate::control::scaling::{Change, Deployment, Intent, Selection};
+use crate::control::scaling::{Change, Deployment, Selection};
 use crate::io::cloud::RebootMethod;
 use crate::model::cluster::{DropletId, Observation, Pause, TemporaryLimits, elapsed, plural};
 use crate::model::policy::Refusal;
@@ -23,7 +23,7 @@ const USUAL_PAUSE: Duration = Duration::from_secs(3600);
 pub enum Request {
     Press(KeyAction),
     /// Asks for confirmation.
-    Operate(Intent),
+    Operate(Change),
     /// Asks whether to change to this many droplets.
     Scale(usize),
     Logs(DropletId),
@@ -54,32 +54,32 @@ pub fn parse(line: &str, context: &Context) -> Option<Parsed> {
 }
 
 fn parse_with_arguments(words: &[&str], context: &Context, seen: &Observation) -> Option<Parsed> {
-    let on = |name, intent: fn(DropletId) -> Intent| find_droplet(name, seen).map(intent);
-    let intent = match *words {
+    let on = |name, change: fn(DropletId) -> Change| find_droplet(name, seen).map(change);
+    let change = match *words {
         // Its Logs tab would be a way to log in to every droplet.
         _ if context.state.account_index() == Some(context.settings.cluster) => return None,
         ["logs", name] => return Some(find_droplet(name, seen).map(Request::Logs)),
         _ if context.cluster.group.is_some() => return None,
         ["scale", count] => return Some(scale(count, context, seen)),
-        ["down", name] => on(name, |id| Change::Down(Selection::Droplets(vec![id])).into()),
-        ["attach", "--all"] => Ok(Change::AttachAll.into()),
-        ["attach", name] => on(name, |id| Change::Attach(id).into()),
-        ["detach", name] => on(name, |id| Change::Detach(id).into()),
-        ["power-on", name] => on(name, |id| Change::PowerOn(id).into()),
-        ["reboot", name] => on(name, |id| Intent::Reboot(id, RebootMethod::Graceful)),
+        ["down", name] => on(name, |id| Change::Down(Selection::Droplets(vec![id]))),
+        ["attach", "--all"] => Ok(Change::AttachAll),
+        ["attach", name] => on(name, Change::Attach),
+        ["detach", name] => on(name, Change::Detach),
+        ["power-on", name] => on(name, Change::PowerOn),
+        ["reboot", name] => on(name, |id| Change::Reboot(id, RebootMethod::Graceful)),
         ["deploy", name, ref flags @ ..]
             if flags.iter().all(|flag| ["--extra", "--retire-base", "--renew"].contains(flag)) =>
         {
-            deploy(name, flags, context, seen).map(|deployment| Change::Deploy(deployment).into())
+            deploy(name, flags, context, seen).map(Change::Deploy)
         }
-        ["limits", "--end"] => Ok(Change::Limit(None).into()),
-        ["limits", ref flags @ ..] => limits(flags, context, seen).map(|limits| Change::Limit(Some(limits)).into()),
-        ["pause"] => Ok(Intent::Pause(Some(Pause { until: context.now.checked_add(USUAL_PAUSE).ok()? }))),
+        ["limits", "--end"] => Ok(Change::Limit(None)),
+        ["limits", ref flags @ ..] => limits(flags, context, seen).map(|limits| Change::Limit(Some(limits))),
+        ["pause"] => Ok(Change::Pause(Some(Pause { until: context.now.checked_add(USUAL_PAUSE).ok()? }))),
         ["pause", ref time @ ..] => pause(&time.join(" "), context),
-        ["resume"] => Ok(Intent::Pause(None)),
+        ["resume"] => Ok(Change::Pause(None)),
         _ => return None,
     };
-    Some(intent.map(Request::Operate))
+    Some(change.map(Request::Operate))
 }
 
 /// Takes a whole name or an ID, so that a half-typed name never chooses a droplet.
@@ -96,10 +96,8 @@ fn scale(text: &str, context: &Context, seen: &Observation) -> Parsed {
     let count = text.strip_prefix('-').unwrap_or(text).parse::<u16>().ok().filter(|count| *count > 0);
     let count = usize::from(count.ok_or_else(|| format!("{text:?} is not a number of droplets"))?);
     let (wanted, request) = match text.chars().next() {
-        Some('+') => (seen.count() + count, Request::Operate(Change::Up(count).into())),
-        Some('-') => {
-            (seen.count().saturating_sub(count), Request::Operate(Change::Down(Selection::Count(count)).into()))
-        }
+        Some('+') => (seen.count() + count, Request::Operate(Change::Up(count))),
+        Some('-') => (seen.count().saturating_sub(count), Request::Operate(Change::Down(Selection::Count(count)))),
         _ => (count, Request::Scale(count)),
     };
     let policy = &context.cluster.policy;
@@ -127,10 +125,10 @@ fn resolve(time: &str, purpose: TimeUse, context: &Context) -> Result<Option<Tim
     Ok(When::parse(time, purpose)?.resolve(context.now, &context.cluster.policy.schedule.time_zone))
 }
 
-fn pause(time: &str, context: &Context) -> Result<Intent, String> {
+fn pause(time: &str, context: &Context) -> Result<Change, String> {
     let until = resolve(time, TimeUse::Pause, context)?
         .filter(|until| *until > context.now && elapsed(context.now, *until) <= Pause::LONGEST);
-    Ok(Intent::Pause(Some(Pause { until: until.ok_or("The pause must end within the next 30 days")? })))
+    Ok(Change::Pause(Some(Pause { until: until.ok_or("The pause must end within the next 30 days")? })))
 }
 
 fn limits(flags: &[&str], context: &Context, seen: &Observation) -> Result<TemporaryLimits, String> {

@@ -18,7 +18,6 @@ use super::terminal::{self, Control, TerminalSession, Tty, TuiError};
 use super::view::Task;
 use super::{App, Options, export};
 use crate::control::recording::Recorder;
-use crate::control::scaling::Order;
 use crate::control::worker::{AppState, Command};
 use crate::io::logs::LogBatch;
 use crate::io::ssh::retry_logins;
@@ -47,22 +46,9 @@ impl TuiExit {
 
 /// Runs the interface until the user quits, a signal arrives, or the terminal is gone. Call it on the main thread and outside of
 /// any runtime. A signal ends the process within two seconds, even if this thread is stuck in a write.
-pub fn run(
+pub fn show(
     state: watch::Receiver<Arc<AppState>>,
     commands: mpsc::Sender<Command>,
-    options: watch::Receiver<Options>,
-) -> Result<TuiExit, TuiError> {
-    run_with_orders(state, commands, &|_, _| false, options, None)
-}
-
-/// Passes an operation on a cluster to the worker. Returns false if that is impossible.
-type SendOrder<'a> = &'a dyn Fn(usize, Order) -> bool;
-
-/// Like [`run`], with the operations that no [`Command`] can express.
-pub(crate) fn run_with_orders(
-    state: watch::Receiver<Arc<AppState>>,
-    commands: mpsc::Sender<Command>,
-    send_order: SendOrder<'_>,
     options: watch::Receiver<Options>,
     recorder: Option<Arc<Recorder>>,
 ) -> Result<TuiExit, TuiError> {
@@ -75,9 +61,7 @@ pub(crate) fn run_with_orders(
     let session = TerminalSession::begin(Arc::clone(&tty))?;
     terminal::watch_hangup(Arc::clone(&tty), send_control.clone()).map_err(TuiError::Terminal)?;
     terminal::read_input(tty, send_input, send_control).map_err(TuiError::Terminal)?;
-    runtime.block_on(
-        EventLoop { replay, ..EventLoop::new(session, state, commands, options) }.run(input, control, send_order),
-    )
+    runtime.block_on(EventLoop { replay, ..EventLoop::new(session, state, commands, options) }.run(input, control))
 }
 
 /// The name of a saved file, or the error.
@@ -131,7 +115,6 @@ impl EventLoop {
         mut self,
         mut input: mpsc::Receiver<Event>,
         mut control: mpsc::Receiver<Control>,
-        send_order: SendOrder<'_>,
     ) -> Result<TuiExit, TuiError> {
         let commands = self.commands.clone();
         loop {
@@ -146,7 +129,7 @@ impl EventLoop {
                 return Ok(TuiExit::Hangup);
             }
             // Some depend on what was drawn.
-            let tasks = self.app.take_tasks();
+            let tasks = self.app.drain_tasks();
             self.run_tasks(tasks);
             if let Some(replay) = &mut self.replay {
                 replay.request(self.app.replay_request());
@@ -160,8 +143,7 @@ impl EventLoop {
                 Some(event) = input.recv() => {
                     let mut next = Some(event);
                     while let Some(event) = next {
-                        let tasks = self.app.handle_event(&event);
-                        self.send_orders(send_order);
+                        let tasks = self.app.handle_input(&event);
                         if let Some(exit) = self.run_tasks(tasks) {
                             return Ok(exit);
                         }
@@ -203,15 +185,6 @@ impl EventLoop {
                     self.needs_redraw = true;
                 }
                 () = sleep(redraw_after) => self.needs_redraw = true,
-            }
-        }
-    }
-
-    fn send_orders(&mut self, send_order: SendOrder<'_>) {
-        for (cluster, order) in self.app.take_orders() {
-            let name = order.kind().name;
-            if !send_order(cluster, order) {
-                self.app.toast(Level::Error, format!("{name} is not available here. Nothing was changed"));
             }
         }
     }

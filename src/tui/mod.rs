@@ -27,6 +27,8 @@ mod report;
 mod status;
 mod style;
 mod tab;
+#[doc(hidden)]
+pub mod task;
 mod terminal;
 mod theme;
 mod view;
@@ -34,8 +36,8 @@ mod widgets;
 
 pub use app::App;
 pub use demo::DemoVersions;
-pub(crate) use event_loop::run_with_orders;
-pub use event_loop::{TuiExit, run};
+pub use event_loop::TuiExit;
+pub(crate) use event_loop::show;
 pub use live_feed::LiveRequest;
 pub use log_feed::LogRequest;
 pub use options::Options;
@@ -43,8 +45,8 @@ pub use options::Options;
 pub use replay_feed::RecordedPast;
 pub use terminal::TuiError;
 pub use theme::{Colors, Theme, ThemeError};
-pub use view::Task;
 
+pub use crate::compat::tui::{Task, run};
 pub use crate::config::keymap::Keymap;
 #[doc(hidden)]
 pub use crate::control::worker::cluster_flag;

@@ -12,17 +12,15 @@ use tui_input::InputRequest;
 use super::command::adapt_advice;
 use super::export::Records;
 use super::live::Live;
-use super::live_feed::LiveRequest;
-use super::log_feed::LogRequest;
 use super::replay_feed::RecordedPast;
 use super::tab::Tab;
+pub use super::task::Task;
 use super::{Options, Theme};
 use crate::config::column::{self, Column};
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::scaling::Order;
 use crate::control::worker::{AppState, ClusterState, Command, cluster_flag};
 use crate::io::logs::LogBatch;
-use crate::model::cluster::{Droplet, DropletId, Member, Metric};
+use crate::model::cluster::{DropletId, Member, Metric};
 use crate::model::findings::Level;
 use crate::util::text::capitalize;
 
@@ -292,33 +290,6 @@ pub enum Effect {
     Toast(Level, String),
     /// Does something outside of the screen.
     Run(Task),
-    /// Runs a confirmed operation on the cluster with this index. [`Task`] is released, and cannot express every one.
-    Order(usize, Order),
-}
-
-/// Something that the event loop does.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Task {
-    /// Sends a command to the worker.
-    Send(Command),
-    /// Copies a text to the terminal's clipboard.
-    Copy(String),
-    /// Writes a text to a new file with this name.
-    Save {
-        name: String,
-        text: String,
-    },
-    /// Opens an SSH session.
-    Ssh(Box<Droplet>),
-    /// Reads these logs from now on, or none.
-    ReadLogs(Option<LogRequest>),
-    /// Reads these live samples from now on, or none.
-    ReadLive(Option<LiveRequest>),
-    /// Ends the pauses after failed logins.
-    RetryLogins,
-    Redraw,
-    Suspend,
-    Quit,
 }
 
 impl From<Task> for Effect {

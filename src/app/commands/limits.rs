@@ -15,7 +15,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json};
 use crate::config::When;
-use crate::control::scaling::{Change, Order};
+use crate::control::scaling::{Change, Operation};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{Observation, TemporaryLimits};
 use crate::model::policy::Limits;
@@ -69,7 +69,7 @@ pub async fn run(args: &LimitsArgs, session: &Session, console: Console) -> Resu
         return Ok(Exit::Done);
     }
     let mut operator = Operator::new(session.scaling_controller(), session, console)?;
-    let state = operator.run(Order::requested(change), &observation.into()).await?;
+    let state = operator.run(Operation::requested(change), &observation.into()).await?;
     console.show(|| json::operation(&state), || session.command_flags.complete(&result(&state, console.style)))?;
     Ok(exit_code(&state))
 }

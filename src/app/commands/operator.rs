@@ -11,7 +11,9 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::app::program::signals::{ABANDONED, Signals};
 use crate::control::next::{Goal, Obstacle, allows_next};
-use crate::control::scaling::{Change, CloneProgress, OperationKind, OperationState, Order, Outcome, Phase, Reporter};
+use crate::control::scaling::{
+    Change, CloneProgress, Operation, OperationKind, OperationState, Outcome, Phase, Reporter,
+};
 use crate::control::worker::{ClusterController, Driver, Evaluation, Halt};
 use crate::model::cluster::{DropletId, Observation};
 
@@ -38,9 +40,9 @@ impl<'a> Operator<'a> {
     }
 
     /// Runs a confirmed operation, and waits for what outlasts it. Expired tags and unfinished operations come first.
-    pub async fn scale(&mut self, order: Order, evaluation: &Evaluation) -> Result<OperationState, Failure> {
+    pub async fn scale(&mut self, operation: Operation, evaluation: &Evaluation) -> Result<OperationState, Failure> {
         self.controller.clean_up(&evaluation.observation).await;
-        let mut state = self.run(order, &evaluation.observation).await?;
+        let mut state = self.run(operation, &evaluation.observation).await?;
         if self.signals.was_received {
             return Ok(state);
         }
@@ -67,9 +69,13 @@ impl<'a> Operator<'a> {
     }
 
     /// Runs a confirmed operation on a cluster that has just been read.
-    pub async fn run(&mut self, order: Order, observation: &Arc<Observation>) -> Result<OperationState, Failure> {
+    pub async fn run(
+        &mut self,
+        operation: Operation,
+        observation: &Arc<Observation>,
+    ) -> Result<OperationState, Failure> {
         let stopped = "exited before the operation started";
-        match self.pursue(&Goal::Request(order), Some(observation), stopped).await?.pop() {
+        match self.pursue(&Goal::Request(operation), Some(observation), stopped).await?.pop() {
             Some(state) if !state.kind.is_recovery() => Ok(state),
             Some(recovery) if !allows_next(&recovery) => {
                 let text = outcome(&recovery);
@@ -82,7 +88,7 @@ impl<'a> Operator<'a> {
 
     /// Makes one attempt to finish what the last operation has left, and says its result.
     pub async fn recover_once(&mut self) -> Result<(), Failure> {
-        let (goal, known) = (Goal::Request(Order::requested(Change::Recover)), self.observation.clone());
+        let (goal, known) = (Goal::Request(Operation::requested(Change::Recover)), self.observation.clone());
         let recovery = self.pursue(&goal, known.as_ref(), ABANDONED).await?.pop();
         if let Some(recovery) = recovery.filter(|it| !it.was_refused_at_start()) {
             self.say(outcome(&recovery));

@@ -7,7 +7,7 @@ use super::scale::{self, DropletArgs};
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
-use crate::control::scaling::Intent;
+use crate::control::scaling::Change;
 use crate::io::cloud::RebootMethod;
 use crate::model::cluster::Role;
 
@@ -27,16 +27,16 @@ pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Resu
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;
     let id = find_member(&evaluation.observation, &args.droplet.name, Role::Clone)?.droplet.id;
-    let intent = Intent::Reboot(id, if args.power_cycle { RebootMethod::PowerCycle } else { RebootMethod::Graceful });
-    let Some(plan) = scale::ask(&intent, args.droplet.yes, &evaluation, session, console)? else {
+    let change = Change::Reboot(id, if args.power_cycle { RebootMethod::PowerCycle } else { RebootMethod::Graceful });
+    let Some(plan) = scale::ask(&change, args.droplet.yes, &evaluation, session, console)? else {
         return Ok(Exit::Done);
     };
-    if let Some(question) = intent.question_about_jobs(session.spec()).filter(|_| !args.interrupt_jobs) {
+    if let Some(question) = change.question_about_jobs(session.spec()).filter(|_| !args.interrupt_jobs) {
         if args.droplet.yes {
             let text = "the worker may have jobs. Pass --interrupt-jobs to reboot it all the same";
             return Err(Failure::new(Exit::Refused, text));
         }
         console.confirm(question)?;
     }
-    scale::execute(&intent, &plan, &evaluation, controller, session, console).await
+    scale::execute(&plan, &evaluation, controller, session, console).await
 }

@@ -23,7 +23,7 @@ use crate::control::doctor::rehearse::{
 };
 use crate::control::doctor::report::{ApiReport, LagMeter};
 use crate::control::next::Goal;
-use crate::control::scaling::{Change, OperationState, Order, Phase, PhaseState, removal_requests};
+use crate::control::scaling::{Change, Operation, OperationState, Phase, PhaseState, removal_requests};
 use crate::control::worker::Evaluation;
 use crate::io::cloud::{DropletAction, DynCloud};
 use crate::model::cluster::{DropletId, Price, format_duration};
@@ -124,7 +124,7 @@ async fn rehearse(
     session: &Session,
     console: Console,
 ) -> Result<Rehearsal, Failure> {
-    let added = operator.scale(Order::requested(Change::Up(1)), evaluation).await?;
+    let added = operator.scale(Operation::requested(Change::Up(1)), evaluation).await?;
     let Some(id) = added.droplet() else { return Err(Failure::new(exit_code(&added), outcome(&added))) };
     let meter = meter.filter(|_| exit_code(&added) == Exit::Done);
     if let Some(meter) = meter {

@@ -16,8 +16,8 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json};
 use crate::control::scaling::{
-    Change, Intent, OperationKind, OperationState, Order, Outcome, Plan, PlanOptions, Reporter, Selection,
-    change_to_count, has_unfinished,
+    Change, Operation, OperationKind, OperationState, Outcome, Plan, PlanOptions, Reporter, Selection, change_to_count,
+    has_unfinished,
 };
 use crate::control::worker::{ClusterController, Evaluation};
 use crate::io::cloud::ApiRequest;
@@ -120,7 +120,7 @@ pub async fn run(
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;
     let droplet = name.map(|name| find_member(&evaluation.observation, name, Role::Clone)).transpose()?;
-    let change = (kind.request)(droplet.map(|member| member.droplet.id));
+    let change = Change::of_key(kind.key, droplet.map(|member| member.droplet.id));
     let change = change.ok_or_else(|| Failure::new(Exit::Usage, "name a droplet"))?;
     scale(&change, yes, &evaluation, controller, session, console).await
 }
@@ -174,22 +174,21 @@ async fn scale(
 ) -> Result<Exit, Failure> {
     let is_addition = change.kind() == OperationKind::UP;
     let evaluation = &if is_addition { controller.count_other_droplets(evaluation).await } else { evaluation.clone() };
-    let intent = change.clone().into();
-    let Some(plan) = ask(&intent, yes, evaluation, session, console)? else { return Ok(Exit::Done) };
-    execute(&intent, &plan, evaluation, controller, session, console).await
+    let Some(plan) = ask(change, yes, evaluation, session, console)? else { return Ok(Exit::Done) };
+    execute(&plan, evaluation, controller, session, console).await
 }
 
 /// Shows what an operation would do, and asks for confirmation. Returns `None` in a dry run.
 pub fn ask(
-    intent: &Intent,
+    change: &Change,
     yes: bool,
     evaluation: &Evaluation,
     session: &Session,
     console: Console,
 ) -> Result<Option<Plan>, Failure> {
-    let plan = intent.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED);
+    let plan = change.plan(&evaluation.observation, session.spec(), &evaluation.policy, CONFIRMED);
     let plan = plan.map_err(|refusal| refuse(refusal, evaluation))?;
-    let question = intent.kind().questions[usize::from(plan.droplet_count() > 1)];
+    let question = change.kind().questions[usize::from(plan.droplet_count() > 1)];
     let is_confirmed = Preview::new(&plan, console.style).confirm(yes, question, Stream::Out, session, console)?;
     Ok(is_confirmed.then_some(plan))
 }
@@ -201,7 +200,6 @@ pub fn refuse(refusal: Refusal, evaluation: &Evaluation) -> Failure {
 
 /// Runs a confirmed operation, and shows its result. If a limit has allowed only a part of it, that is a refusal.
 pub async fn execute(
-    intent: &Intent,
     plan: &Plan,
     evaluation: &Evaluation,
     controller: ClusterController,
@@ -209,8 +207,8 @@ pub async fn execute(
     console: Console,
 ) -> Result<Exit, Failure> {
     let shortfall = plan.limit.as_ref().map(|limit| limit.explain(&evaluation.observation));
-    let order = Order { shortfall: shortfall.clone(), ..Order::requested(intent.as_planned(plan)) };
-    let mut state = Operator::new(controller, session, console)?.scale(order, evaluation).await?;
+    let operation = Operation { shortfall: shortfall.clone(), ..Operation::requested(plan.change.clone()) };
+    let mut state = Operator::new(controller, session, console)?.scale(operation, evaluation).await?;
     state.outcome = state.outcome.map(|outcome| outcome.short_of(shortfall.as_deref()));
     console.show(|| json::operation(&state), || session.command_flags.complete(&result(&state, console.style)))?;
     Ok(exit_code(&state))

@@ -1,10 +1,10 @@
 //! The operations that a stopped program leaves unfinished.
 
 use crate::control::scaling::{OperationState, Outcome};
-use crate::control::worker::{AppState, ClusterState, cluster_flag};
+use crate::control::worker::{AppState, ClusterState, EventKind, cluster_flag};
 use crate::util::text::add_flags;
 
-/// Describes the operations that were running when the worker was stopped and have not finished.
+/// Describes the operations that were running or waiting when the worker was stopped.
 pub fn unfinished(before: &AppState, after: &AppState) -> Vec<String> {
     let is_done = |operation: &OperationState| {
         let same = after.clusters.iter().filter_map(|c| c.operation.as_ref()).find(|o| o.nonce == operation.nonce);
@@ -20,12 +20,21 @@ pub fn unfinished(before: &AppState, after: &AppState) -> Vec<String> {
         } else {
             "The next scaling operation will finish or undo this. To do it now, run `dropscale doctor --fix`"
         };
-        let queued = if cluster.queued.is_some() { ". The operation after it was not started" } else { "" };
         let next = add_flags(next, &cluster_flag(before, cluster));
-        format!("Unfinished: {what} of {}{droplet}{phase}. {next}{queued}", cluster.spec.name)
+        format!("Unfinished: {what} of {}{droplet}{phase}. {next}", cluster.spec.name)
     };
     let running = before.clusters.iter().filter_map(|cluster| Some((cluster, cluster.running()?)));
-    running.filter(|(_, operation)| !is_done(operation)).map(line).collect()
+    let dropped = before.clusters.iter().zip(&after.clusters).flat_map(|(before, after)| not_started(before, after));
+    running.filter(|(_, operation)| !is_done(operation)).map(line).chain(dropped).collect()
+}
+
+/// Describes the confirmed operations that were still waiting.
+fn not_started(before: &ClusterState, after: &ClusterState) -> Vec<String> {
+    let known = before.events.last().map(|event| (event.id, event.count));
+    let new = after.events.iter().filter(|event| Some((event.id, event.count)) > known);
+    let kinds =
+        new.filter_map(|event| if let EventKind::OperationDropped(kind) = event.kind { Some(kind) } else { None });
+    kinds.map(|kind| format!("Not started: {} of {}", kind.name.to_lowercase(), after.spec.name)).collect()
 }
 
 #[cfg(test)]
@@ -33,7 +42,6 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::control::scaling::{Change, Operation, Selection};
     use crate::tui::fixtures::Fixture;
 
     #[test]
@@ -47,9 +55,6 @@ mod tests {
                  or undo this. To do it now, run `dropscale doctor --fix`"]
         );
         assert!(unfinished(&fixture().demo().build(), &after)[0].contains("The demo's cloud is gone"));
-        let mut queued = fixture().build();
-        queued.clusters[0].queued = Some(Operation::requested(Change::Down(Selection::Count(1))));
-        assert!(unfinished(&queued, &after)[0].ends_with("The operation after it was not started"));
         let mut finish = |outcome| {
             Arc::make_mut(after.clusters[0].operation.as_mut().unwrap()).outcome = Some(outcome);
             unfinished(&before, &after).len()

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 use super::clusters::Running;
 use super::documents::{self, STOPPED};
 use crate::app::program::json::{info, operation, refused};
-use crate::control::scaling::{OperationKind, Order};
-use crate::control::worker::{AppState, ClusterState, ConnectionState, Event, EventKind};
+use crate::control::scaling::{Change, Operation, OperationKind};
+use crate::control::worker::{AppState, ClusterState, Command, ConnectionState, Event, EventKind};
 use crate::io::cloud::DynCloud;
 use crate::io::cloud::digitalocean::Client;
 use crate::model::policy::Refusal;
@@ -136,11 +136,11 @@ async fn scale(running: &Running, kind: &OperationKind) -> Value {
     if request.is_err() || before.clusters[0].is_operating() {
         return refused(&Refusal::InFlight { host: None, lock_expires_in: None }.to_string());
     }
-    let order = match order(&before, kind) {
-        Ok(order) => order,
+    let command = match plan(&before, kind) {
+        Ok(operation) => Command::Run { cluster: 0, operation },
         Err(refusal) => return refused(&refusal),
     };
-    if !running.handle.order(0, order) {
+    if running.handle.commands.send(command).await.is_err() {
         return refused(STOPPED);
     }
     let before = before.clusters[0].events.last().map(|event| (event.id, event.count));
@@ -153,14 +153,14 @@ async fn scale(running: &Running, kind: &OperationKind) -> Value {
     }
 }
 
-fn order(state: &AppState, kind: &OperationKind) -> Result<Order, String> {
+fn plan(state: &AppState, kind: &OperationKind) -> Result<Operation, String> {
     let cluster = &state.clusters[0];
     let unknown = || documents::NOT_READ.to_owned();
     if let Some(refusal) = state.refusal() {
         return Err(refusal.to_string());
     }
-    let plan = (kind.request)(None).and_then(|change| cluster.plan(&change)).ok_or_else(unknown)?;
-    Ok(Order::requested(plan.map_err(|refusal| cluster.explain(&refusal))?.change))
+    let plan = Change::of_key(kind.key, None).and_then(|change| cluster.plan_change(&change)).ok_or_else(unknown)?;
+    Ok(Operation::requested(plan.map_err(|refusal| cluster.explain(&refusal))?.change))
 }
 
 /// Returns the event that ends an operation, if it is newer than `before`, an event's id and count.

@@ -1,7 +1,9 @@
 //! Adds and removes clones, and finishes operations that were interrupted. A [`Scaler`] runs an [`Operation`].
 
+mod operation;
 mod scaler;
 
+pub use operation::{Change, Operation, Plan, change_to_count};
 pub use scaler::{Scaler, delete_tags};
 
 pub use crate::control::scaling::*;

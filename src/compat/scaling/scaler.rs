@@ -4,8 +4,9 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use super::Operation;
 use crate::compat::observe::Observer;
-use crate::control::scaling::{ClusterScaler, Nonces, Operation, OperationState, Order, Reporter, delete_each_tag};
+use crate::control::scaling::{self as program, ClusterScaler, Nonces, OperationState, Reporter, delete_each_tag};
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::Policy;
@@ -25,12 +26,17 @@ impl<C: Cloud> Scaler<C> {
 
     /// Runs an operation until it ends.
     pub async fn run(&self, observer: Observer<C>, operation: Operation, report: Reporter) -> OperationState {
-        self.run_order(observer, operation.into(), report).await
+        self.run_any(observer, operation.into(), report).await
     }
 
     #[doc(hidden)]
-    pub async fn run_order(&self, observer: Observer<C>, order: Order, report: Reporter) -> OperationState {
-        self.0.run(observer.0, order, report).await
+    pub async fn run_any(
+        &self,
+        observer: Observer<C>,
+        operation: program::Operation,
+        report: Reporter,
+    ) -> OperationState {
+        self.0.run(observer.0, operation, report).await
     }
 
     /// Interrupts the running operation. It releases its lock and leaves its tags, so that any controller can finish it.

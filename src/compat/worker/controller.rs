@@ -4,9 +4,10 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::compat::scaling::Operation;
 use crate::control::journal::JournalWriter;
 use crate::control::observe::Samples;
-use crate::control::scaling::{Nonces, Operation, OperationState, Reporter};
+use crate::control::scaling::{Nonces, OperationState, Reporter};
 use crate::control::worker::{ClusterController, Driver, Evaluation, ReleaseEnd, cancelled_by};
 use crate::io::cloud::{Cloud, CloudError};
 use crate::model::cluster::{ClusterSpec, Metric, Observation, Series};

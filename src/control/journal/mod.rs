@@ -23,7 +23,7 @@ pub use record::{Record, RecordKind};
 use steps::Steps;
 pub use writer::JournalWriter;
 
-use crate::control::scaling::{Operation, OperationState, Order, OutputRecorder, Reporter};
+use crate::control::scaling::{Operation, OperationState, OutputRecorder, Reporter};
 use crate::io::cloud::{RecentRequests, ServerClock};
 use crate::model::cluster::{Droplet, DropletId, Nonce};
 use crate::util::hang::{FILE_LIMIT, unless_hanging};
@@ -74,12 +74,6 @@ impl Journal {
         }
     }
 
-    /// Returns a reporter that records each step of an operation, with its recent requests. First it records the decision that led
-    /// to the operation. `report` receives the steps as well.
-    pub fn record(&self, operation: &Operation, recent: RecentRequests, report: Reporter) -> Reporter {
-        self.record_order(&operation.clone().into(), recent, report)
-    }
-
     /// Returns what records the output of `clone.prepare`, as a note.
     pub(crate) fn output_recorder(&self) -> Option<OutputRecorder> {
         let Self { cluster, account, clock, writer } = self.clone();
@@ -92,19 +86,21 @@ impl Journal {
         }))
     }
 
-    pub(crate) fn record_order(&self, order: &Order, recent: RecentRequests, report: Reporter) -> Reporter {
+    /// Returns a reporter that records each step of an operation, with its recent requests. First it records the decision that led
+    /// to the operation. `report` receives the steps as well.
+    pub(crate) fn record_operation(&self, operation: &Operation, recent: RecentRequests, report: Reporter) -> Reporter {
         let Some(writer) = self.writer.clone() else { return report };
         let (cluster, account, clock) = (self.cluster.clone(), self.account.clone(), self.clock.clone());
-        if let Some(decision) = &order.decision {
+        if let Some(decision) = &operation.decision {
             let record = Record::from_decision(
                 &cluster,
                 decision,
-                order.why.clone().unwrap_or_else(|| decision.why()),
-                order.kind(),
+                operation.why.clone().unwrap_or_else(|| decision.why()),
+                operation.kind(),
             );
             writer.write(Record { account: account.clone(), ..record });
         }
-        let (steps, shortfall) = (Mutex::new(Steps::default()), order.shortfall.clone());
+        let (steps, shortfall) = (Mutex::new(Steps::default()), operation.shortfall.clone());
         Arc::new(move |state: &OperationState| {
             let mut steps = steps.lock().unwrap_or_else(PoisonError::into_inner);
             for record in steps.new_records(&cluster, state, clock.now(), &recent) {

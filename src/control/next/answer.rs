@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::Situation;
-use crate::control::scaling::Order;
+use crate::control::scaling::Operation;
 use crate::model::cluster::DropletId;
 use crate::model::findings::Finding;
 use crate::model::policy::Refusal;
@@ -23,16 +23,16 @@ pub(crate) enum Next {
 /// An operation that can run now.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct NextOperation {
-    pub order: Order,
+    pub operation: Operation,
     /// The step of a release that it makes.
     pub step: Option<StepAction>,
     /// What to say before it starts.
     pub announcement: Option<String>,
 }
 
-impl From<Order> for NextOperation {
-    fn from(order: Order) -> Self {
-        Self { order, step: None, announcement: None }
+impl From<Operation> for NextOperation {
+    fn from(operation: Operation) -> Self {
+        Self { operation, step: None, announcement: None }
     }
 }
 
@@ -58,7 +58,7 @@ pub(crate) enum Delay {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Obstacle {
     /// The next operation, if it is known, would be refused.
-    Refused(Option<Order>, Refusal),
+    Refused(Option<Operation>, Refusal),
     /// A worker is not removed without help.
     NotDrained(Finding),
     /// Scaling or a backoff may still end this one.
@@ -95,7 +95,9 @@ impl Next {
     /// Describes an answer for autoscaling, unless its decision, the findings or the progress of a release say the same.
     pub fn remark(&self, situation: Situation<'_>) -> Option<String> {
         match self {
-            Self::Do(next) => next.order.kind().is_recovery().then(|| format!("Next: {}", self.describe(situation))),
+            Self::Do(next) => {
+                next.operation.kind().is_recovery().then(|| format!("Next: {}", self.describe(situation)))
+            }
             Self::Wait(Delay::HealthChecks(_)) | Self::Blocked(Obstacle::Refused(Some(_), _)) => {
                 Some(self.describe(situation))
             }
@@ -109,7 +111,7 @@ impl Next {
         let names = |ids: &[DropletId]| droplet_names(ids, observation);
         match self {
             Self::Do(NextOperation { step: Some(step), .. }) => NextStep::Do(step.clone()).describe(observation, spec),
-            Self::Do(NextOperation { order, .. }) => order.kind().activity.to_owned(),
+            Self::Do(NextOperation { operation, .. }) => operation.kind().activity.to_owned(),
             Self::Wait(Delay::Lock(refusal) | Delay::Autoscaling(refusal)) => format!("Waiting: {refusal}"),
             Self::Wait(Delay::Creation(ids)) => format!("Waiting for DigitalOcean to create {}", names(ids)),
             Self::Wait(Delay::DrainCommand(ids)) => format!("Waiting for `clone.drain` on {}", names(ids)),
@@ -117,8 +119,8 @@ impl Next {
             Self::Wait(Delay::Jobs(ids)) => format!("Waiting for the jobs on {}", names(ids)),
             Self::Wait(Delay::Release(waiting)) => NextStep::Wait(waiting.clone()).describe(observation, spec),
             Self::Blocked(Obstacle::Release(blockage)) => format!("The release is blocked: {blockage}"),
-            Self::Blocked(Obstacle::Refused(Some(order), refusal)) => {
-                format!("{} is refused: {}", order.kind().name, refusal.explain(observation))
+            Self::Blocked(Obstacle::Refused(Some(operation), refusal)) => {
+                format!("{} is refused: {}", operation.kind().name, refusal.explain(observation))
             }
             Self::Blocked(Obstacle::Refused(None, refusal)) => format!("Blocked: {}", refusal.explain(observation)),
             Self::Blocked(obstacle) => format!("Blocked: {obstacle}"),

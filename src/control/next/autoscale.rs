@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::finish::{self, ask_workers, clones_to_drain, recovery};
 use super::{Attempts, Delay, Next, NextOperation, Obstacle, Situation, release};
-use crate::control::scaling::{Change, Order, Plan, Selection};
+use crate::control::scaling::{Change, Operation, Plan, Selection};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{DropletId, Member, Observation, OperationTag, short_list};
 use crate::model::policy::{Decision, Refusal, ScalingAction, ScalingMode};
@@ -14,9 +14,9 @@ pub(super) fn next(decision: &Arc<Decision>, situation: Situation<'_>, attempts:
     if situation.policy.mode == ScalingMode::Advise {
         return Next::Done;
     }
-    let due = due_order(decision, situation).map(|order| {
-        let is_removal = order.kind().direction == ScalingAction::Down;
-        situation.wait_for_checks().filter(|_| is_removal).unwrap_or_else(|| situation.attempt(order))
+    let due = due_operation(decision, situation).map(|operation| {
+        let is_removal = operation.kind().direction == ScalingAction::Down;
+        situation.wait_for_checks().filter(|_| is_removal).unwrap_or_else(|| situation.attempt(operation))
     });
     let answer = due.or_else(|| ask_workers(situation, attempts)).or_else(|| held_back(decision));
     answer.unwrap_or_else(|| under_way(situation))
@@ -72,17 +72,17 @@ pub(crate) fn decided_change(decision: &Decision) -> Option<Change> {
 }
 
 /// Returns the operation that is due. Unfinished operations are not continued during a pause or backoff.
-pub(crate) fn due_order(decision: &Arc<Decision>, situation: Situation<'_>) -> Option<Order> {
+pub(crate) fn due_operation(decision: &Arc<Decision>, situation: Situation<'_>) -> Option<Operation> {
     let Situation { observation, spec, .. } = situation;
-    if let Some(order) = recovery(observation, Some(decision)) {
-        return Refusal::of_pause_or_backoff(observation, spec).next().is_none().then_some(order);
+    if let Some(operation) = recovery(observation, Some(decision)) {
+        return Refusal::of_pause_or_backoff(observation, spec).next().is_none().then_some(operation);
     }
-    let intent = match decided_change(decision) {
-        Some(up @ Change::Up(_)) if can_scale_up(situation) => up.into(),
-        change => release_order(decision, situation).map(|order| order.intent).or(change.map(Into::into))?,
+    let change = match decided_change(decision) {
+        Some(up @ Change::Up(_)) if can_scale_up(situation) => up,
+        change => release_operation(decision, situation).map(|operation| operation.change).or(change)?,
     };
-    Some(Order {
-        intent,
+    Some(Operation {
+        change,
         decision: Some(Arc::clone(decision)),
         why: Some(decision.why_in(observation)),
         shortfall: None,
@@ -90,27 +90,27 @@ pub(crate) fn due_order(decision: &Arc<Decision>, situation: Situation<'_>) -> O
 }
 
 /// Returns the next step of the running release. Old droplets stay while more are about to be added.
-pub(crate) fn release_order(decision: &Decision, situation: Situation<'_>) -> Option<Order> {
+pub(crate) fn release_operation(decision: &Decision, situation: Situation<'_>) -> Option<Operation> {
     let Situation { observation, spec, policy } = situation;
-    let Next::Do(NextOperation { order, step, .. }) = release::next(None, situation) else { return None };
+    let Next::Do(NextOperation { operation, step, .. }) = release::next(None, situation) else { return None };
     let is_short = || {
         let is_cooldown = decision.blocked_by.iter().all(|refusal| matches!(refusal, Refusal::Cooldown { .. }));
         let are_good = Rollout::running(observation, spec, policy).is_some_and(|rollout| rollout.is_judged());
         decision.wanted == ScalingAction::Up && is_cooldown && are_good && can_scale_up(situation)
     };
     let is_delayed = observation.pause().is_some() || (matches!(step, Some(StepAction::Remove(_))) && is_short());
-    (!is_delayed).then_some(order)
+    (!is_delayed).then_some(operation)
 }
 
 fn can_scale_up(situation: Situation<'_>) -> bool {
-    situation.plan(&Order::requested(Change::Up(1))).is_ok()
+    situation.plan(&Operation::requested(Change::Up(1))).is_ok()
 }
 
 /// Plans what one round would do if every finishing clone turned out to be idle.
 pub(crate) fn plan_dry_run(decision: &Arc<Decision>, situation: Situation<'_>) -> Option<Result<Plan, Refusal>> {
     let plan = |situation: Situation<'_>| match next(decision, situation, &Attempts::default()) {
-        Next::Do(NextOperation { order, .. }) | Next::Blocked(Obstacle::Refused(Some(order), _)) => {
-            Some(situation.plan(&order))
+        Next::Do(NextOperation { operation, .. }) | Next::Blocked(Obstacle::Refused(Some(operation), _)) => {
+            Some(situation.plan(&operation))
         }
         Next::Wait(_) | Next::Blocked(_) | Next::Done => None,
     };

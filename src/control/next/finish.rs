@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use super::{Attempts, Delay, Next, NextOperation, Obstacle, Situation};
-use crate::control::scaling::{Change, Intent, OperationKind, Order, has_unfinished, unfinished_clones};
+use crate::control::scaling::{Change, Operation, OperationKind, has_unfinished, unfinished_clones};
 use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, Stage};
 use crate::model::findings::{Finding, FindingKind, findings};
 use crate::model::policy::{Decision, Refusal};
 
 /// Returns the operation that continues earlier ones, if one can. Every recovery starts here.
-pub(super) fn recovery(observation: &Observation, decision: Option<&Arc<Decision>>) -> Option<Order> {
+pub(super) fn recovery(observation: &Observation, decision: Option<&Arc<Decision>>) -> Option<Operation> {
     let is_idle = |clone: &Member| clone.stage() == Stage::Leaving && clone.droplet.finishing().is_some();
     let are_idle = observation.unfinished().all(is_idle);
-    let intent = if are_idle { Intent::RemoveIdle } else { Change::Recover.into() };
-    has_unfinished(observation).then(|| Order { intent, decision: decision.cloned(), why: None, shortfall: None })
+    let change = if are_idle { Change::RemoveIdle } else { Change::Recover };
+    has_unfinished(observation).then(|| Operation { change, decision: decision.cloned(), why: None, shortfall: None })
 }
 
 /// Like [`recovery`], before another operation that a person has asked for.
@@ -53,8 +53,8 @@ pub(super) fn next(droplets: &[DropletId], situation: Situation<'_>) -> Next {
         return Next::Blocked(Refusal::from(problem).into());
     }
     if !ready.is_empty() {
-        let order = recovery(observation, None).map(|order| situation.attempt(order));
-        return order.or_else(|| situation.wait_for_lock()).unwrap_or(Next::Done);
+        let operation = recovery(observation, None).map(|operation| situation.attempt(operation));
+        return operation.or_else(|| situation.wait_for_lock()).unwrap_or(Next::Done);
     }
     let is_stuck = |finding: &Finding| {
         matches!(finding.kind, FindingKind::NotDrained(_)) && finding.droplet.is_some_and(|id| finishing.contains(&id))
@@ -77,12 +77,14 @@ pub(super) fn repair(situation: Situation<'_>, attempts: &Attempts) -> Next {
     if has_failed_at_start {
         return Next::Done;
     }
-    if let Some(order) = recovery(observation, None).filter(|_| !unfinished_clones(observation).iter().all(is_tried)) {
-        return Next::Do(order.into());
+    if let Some(operation) =
+        recovery(observation, None).filter(|_| !unfinished_clones(observation).iter().all(is_tried))
+    {
+        return Next::Do(operation.into());
     }
     let is_restored = operations.iter().any(|operation| operation.kind == OperationKind::REPLACE);
     if !observation.lost.restorable.is_empty() && !is_restored {
-        return Next::Do(Order::requested(Change::Replace).into());
+        return Next::Do(Operation::requested(Change::Replace).into());
     }
     let created: Vec<DropletId> = ids(observation.being_created()).into_iter().filter(|id| !is_tried(id)).collect();
     ask_workers(situation, attempts).unwrap_or_else(|| next(&created, situation))

@@ -12,12 +12,12 @@ mod request;
 use std::sync::Arc;
 
 pub(crate) use answer::{Delay, Next, NextOperation, Obstacle};
-pub(crate) use autoscale::{decided_change, due_order, outlook, plan_dry_run, release_order};
+pub(crate) use autoscale::{decided_change, due_operation, outlook, plan_dry_run, release_operation};
 pub(crate) use finish::clones_to_drain;
 use jiff::Timestamp;
 pub use request::allows_next;
 
-use crate::control::scaling::{OperationState, Order, Outcome, Plan, PlanOptions, RollingTask};
+use crate::control::scaling::{Operation, OperationState, Outcome, Plan, PlanOptions, RollingTask};
 use crate::model::cluster::{ClusterSpec, DropletId, Health, Observation, Problem};
 use crate::model::policy::{Decision, Policy, Refusal, ScalingMode};
 use crate::model::release::Deployment;
@@ -28,7 +28,7 @@ pub(crate) enum Goal {
     /// One round of autoscaling.
     Autoscale(Arc<Decision>),
     /// An operation that a person has confirmed.
-    Request(Order),
+    Request(Operation),
     /// The end of the operations on these droplets.
     Finish(Vec<DropletId>),
     /// The end of everything that was interrupted, as far as one attempt achieves that.
@@ -69,7 +69,7 @@ impl Attempts {
 pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -> Next {
     match goal {
         Goal::Autoscale(decision) => autoscale::next(decision, situation, attempts),
-        Goal::Request(order) => request::next(order, situation, attempts),
+        Goal::Request(operation) => request::next(operation, situation, attempts),
         Goal::Finish(droplets) => finish::next(droplets, situation),
         Goal::Repair => finish::repair(situation, attempts),
         Goal::Discard(clone, expected_until) => request::discard(*clone, *expected_until, situation, attempts),
@@ -81,18 +81,18 @@ pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -
 
 impl Goal {
     /// Returns true if nothing more is tried after this operation, whatever the cluster looks like then.
-    pub fn is_ended_by(&self, order: &Order, operation: &OperationState) -> bool {
-        let (is_done, is_refused) = match operation.outcome {
+    pub fn is_ended_by(&self, operation: &Operation, state: &OperationState) -> bool {
+        let (is_done, is_refused) = match state.outcome {
             Some(Outcome::Done(_)) => (true, false),
             Some(Outcome::Refused(_)) => (false, true),
             Some(Outcome::Failed(_)) | None => (false, false),
         };
         match self {
             Self::Autoscale(_) => true,
-            Self::Request(requested) => order == requested || !allows_next(operation),
+            Self::Request(requested) => operation == requested || !allows_next(state),
             Self::Finish(_) => !is_done && !is_refused,
-            Self::Roll(_) if is_done => !order.kind().is_recovery(),
-            Self::Roll(_) => !operation.was_refused_at_start(),
+            Self::Roll(_) if is_done => !operation.kind().is_recovery(),
+            Self::Roll(_) => !state.was_refused_at_start(),
             Self::Deploy(_) => !is_refused,
             Self::Repair | Self::Discard(..) | Self::Release(_) => false,
         }
@@ -119,16 +119,16 @@ impl Goal {
 
 impl Situation<'_> {
     /// Plans an operation as it will plan itself.
-    pub fn plan(self, order: &Order) -> Result<Plan, Refusal> {
-        let options = PlanOptions { own: None, force: order.is_requested() };
-        order.intent.plan(self.observation, self.spec, self.policy, options)
+    pub fn plan(self, operation: &Operation) -> Result<Plan, Refusal> {
+        let options = PlanOptions { own: None, force: operation.is_requested() };
+        operation.change.plan(self.observation, self.spec, self.policy, options)
     }
 
     /// Runs an operation next, unless it would be refused.
-    fn attempt(self, order: Order) -> Next {
-        match self.plan(&order) {
-            Ok(_) => Next::Do(order.into()),
-            Err(refusal) => Next::Blocked(Obstacle::Refused(Some(order), refusal)),
+    fn attempt(self, operation: Operation) -> Next {
+        match self.plan(&operation) {
+            Ok(_) => Next::Do(operation.into()),
+            Err(refusal) => Next::Blocked(Obstacle::Refused(Some(operation), refusal)),
         }
     }
 

@@ -2,15 +2,15 @@
 
 use super::finish::recovery;
 use super::{Delay, Next, NextOperation, Obstacle, Situation};
-use crate::control::scaling::{Change, Order};
+use crate::control::scaling::{Change, Operation};
 use crate::model::cluster::{Observation, Verdict};
 use crate::model::release::{Deployment, NextStep, ReleaseStart, Rollout, StepAction, next_step};
 
 pub(super) fn start(deployment: &Deployment, situation: Situation<'_>) -> Next {
     match deployment.check(situation.observation, situation.spec, situation.policy) {
         Ok(ReleaseStart::Write(_)) => {
-            let order = Order::requested(Change::Deploy(deployment.clone()));
-            situation.wait_for_lock().unwrap_or(Next::Do(order.into()))
+            let operation = Operation::requested(Change::Deploy(deployment.clone()));
+            situation.wait_for_lock().unwrap_or(Next::Do(operation.into()))
         }
         Ok(_) => Next::Done,
         Err(refusal) => Next::Blocked(refusal.into()),
@@ -26,7 +26,7 @@ pub(super) fn next(wanted: Option<&Deployment>, situation: Situation<'_>) -> Nex
     match next_step(observation, spec, policy, None) {
         NextStep::Do(step) => situation.wait_for_checks().unwrap_or_else(|| {
             Next::Do(NextOperation {
-                order: order_for(&step, observation),
+                operation: operation_for(&step, observation),
                 announcement: is_announced(&step).then(|| NextStep::Do(step.clone()).describe(observation, spec)),
                 step: Some(step),
             })
@@ -37,9 +37,9 @@ pub(super) fn next(wanted: Option<&Deployment>, situation: Situation<'_>) -> Nex
     }
 }
 
-fn order_for(step: &StepAction, observation: &Observation) -> Order {
+fn operation_for(step: &StepAction, observation: &Observation) -> Operation {
     let recovery = recovery(observation, None).filter(|_| *step == StepAction::Recover);
-    recovery.unwrap_or_else(|| Order::requested(Change::Replace))
+    recovery.unwrap_or_else(|| Operation::requested(Change::Replace))
 }
 
 /// Returns false for steps that are quick, so that their result says enough.

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::finish::{self, recover_first};
 use super::{Attempts, Delay, Next, NextOperation, Situation};
-use crate::control::scaling::{Change, OperationKind, OperationState, Order, Outcome, RollingTask, Selection};
+use crate::control::scaling::{Change, Operation, OperationKind, OperationState, Outcome, RollingTask, Selection};
 use crate::model::cluster::DropletId;
 
 /// After this many operations, a clone that is to be discarded is left to a person.
@@ -16,12 +16,12 @@ pub fn allows_next(recovery: &OperationState) -> bool {
     recovery.was_refused_at_start() || recovery.outcome.as_ref().is_some_and(Outcome::is_done)
 }
 
-pub(super) fn next(order: &Order, situation: Situation<'_>, attempts: &Attempts) -> Next {
+pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &Attempts) -> Next {
     // Other limits and another version are the way out of a recovery that keeps failing.
-    let is_way_out = [OperationKind::LIMIT, OperationKind::DEPLOY].contains(&order.kind());
-    let comes_first = attempts.operations.is_empty() && !is_way_out && !order.kind().is_recovery();
+    let is_way_out = [OperationKind::LIMIT, OperationKind::DEPLOY].contains(&operation.kind());
+    let comes_first = attempts.operations.is_empty() && !is_way_out && !operation.kind().is_recovery();
     let recovery = recover_first(situation.observation).filter(|_| comes_first);
-    recovery.unwrap_or_else(|| Next::Do(order.clone().into()))
+    recovery.unwrap_or_else(|| Next::Do(operation.clone().into()))
 }
 
 pub(super) fn roll(task: &RollingTask, situation: Situation<'_>) -> Next {
@@ -31,9 +31,9 @@ pub(super) fn roll(task: &RollingTask, situation: Situation<'_>) -> Next {
     if task.droplets.is_empty() {
         return Next::Done;
     }
-    let order = finish::recovery(observation, None).unwrap_or_else(|| Order::requested(Change::Roll(task)));
-    situation.wait_for_lock().unwrap_or_else(|| match situation.plan(&order) {
-        Ok(plan) => Next::Do(NextOperation { announcement: Some(plan.text), ..order.into() }),
+    let operation = finish::recovery(observation, None).unwrap_or_else(|| Operation::requested(Change::Roll(task)));
+    situation.wait_for_lock().unwrap_or_else(|| match situation.plan(&operation) {
+        Ok(plan) => Next::Do(NextOperation { announcement: Some(plan.text), ..operation.into() }),
         Err(refusal) => Next::Blocked(refusal.into()),
     })
 }
@@ -49,7 +49,7 @@ pub(super) fn discard(id: DropletId, expected_until: Timestamp, situation: Situa
     }
     match finish::next(&[id], situation) {
         Next::Done => {
-            let removal = Order::requested(Change::Down(Selection::Droplets(vec![id])));
+            let removal = Operation::requested(Change::Down(Selection::Droplets(vec![id])));
             situation.wait_for_lock().or_else(|| recover_first(observation)).unwrap_or(Next::Do(removal.into()))
         }
         unfinished => unfinished,

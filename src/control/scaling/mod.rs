@@ -11,7 +11,6 @@ mod droplet;
 mod housekeeping;
 mod operation;
 mod operations;
-mod order;
 mod plan;
 mod progress;
 mod release_tags;
@@ -30,8 +29,6 @@ pub(crate) use operations::pause::replaced_pause_tags;
 pub use operations::{
     Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests, unfinished_clones,
 };
-#[doc(hidden)]
-pub use order::{Intent, Order};
 pub use plan::{Plan, PlanOptions, PlannedDroplet, PlannedDroplets};
 pub use progress::{CloneProgress, OperationState, Outcome, Phase, PhaseState};
 pub(crate) use result::Stop;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use serde::{Serialize, Serializer};
 
-use super::{Change, Order, Phase};
+use super::{Change, Phase};
+use crate::compat::scaling as released;
 use crate::model::cluster::DropletId;
 use crate::model::policy::{Decision, ScalingAction};
 
@@ -14,27 +15,35 @@ pub struct Operation {
     pub change: Change,
     /// The decision of autoscaling that led to it, unless a person requested it.
     pub decision: Option<Arc<Decision>>,
+    /// The reason of that decision, with the droplets that are its cause.
+    pub(crate) why: Option<String>,
+    /// The limit that allows only this part of what a person has asked for.
+    pub(crate) shortfall: Option<String>,
 }
 
 impl Operation {
     /// An operation that a person has confirmed. The cooldown and a pause were only warnings.
     pub fn requested(change: Change) -> Self {
-        Self { change, decision: None }
+        Self { change, decision: None, why: None, shortfall: None }
     }
 
-    /// Returns true if a person requested it.
-    pub fn is_requested(&self) -> bool {
+    pub(crate) fn is_requested(&self) -> bool {
         self.decision.is_none()
     }
 
-    /// The kind of operation, which has the words for it.
-    pub fn kind(&self) -> &'static OperationKind {
+    pub(crate) fn kind(&self) -> &'static OperationKind {
         self.change.kind()
     }
 
-    /// The reason for it, human-readable.
-    pub fn reason(&self) -> String {
-        Order::from(self.clone()).reason()
+    pub(crate) fn reason(&self) -> String {
+        match (&self.change, &self.decision) {
+            (Change::Recover, _) => "an earlier operation is unfinished".to_owned(),
+            (Change::RemoveIdle, _) => "no jobs are left".to_owned(),
+            // The decision only says that scaling can wait.
+            (Change::Replace, _) => "a new version is being released".to_owned(),
+            (_, Some(decision)) => self.why.clone().unwrap_or_else(|| decision.why()),
+            (_, None) => "requested by hand".to_owned(),
+        }
     }
 }
 
@@ -59,8 +68,8 @@ pub struct OperationKind {
     pub is_scaling: bool,
     /// Its phases, in order. Those of a recovery depend on what is unfinished.
     pub phases: &'static [Phase],
-    /// Returns the change that a key or a command asks for while this droplet is selected.
-    pub request: fn(Option<DropletId>) -> Option<Change>,
+    /// Returns the change that a key or a command asks for while this droplet is selected. Only other programs use it.
+    pub request: fn(Option<DropletId>) -> Option<released::Change>,
 }
 
 impl OperationKind {
@@ -76,7 +85,7 @@ impl OperationKind {
 
     /// Returns true if it continues what earlier operations have started.
     pub(crate) fn is_recovery(&self) -> bool {
-        self.phases.is_empty()
+        self == Self::RECOVER || self.removes_idle()
     }
 }
 

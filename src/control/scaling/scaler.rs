@@ -8,7 +8,7 @@ use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 
 use super::result::{Done, DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, Stop, summarize};
 use super::run::{BackoffScope, OutputRecorder, Reader, Reporter, Run, lock};
-use super::{CloneProgress, OperationState, Order};
+use super::{CloneProgress, Operation, OperationState};
 use crate::control::observe::ClusterObserver;
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{Backoff, ClusterSpec, FailureClass, Nonce};
@@ -37,9 +37,14 @@ impl ClusterScaler {
     }
 
     /// Runs an operation until it ends.
-    pub fn run(&self, observer: ClusterObserver, order: Order, report: Reporter) -> BoxFuture<'_, OperationState> {
+    pub fn run(
+        &self,
+        observer: ClusterObserver,
+        operation: Operation,
+        report: Reporter,
+    ) -> BoxFuture<'_, OperationState> {
         Box::pin(async move {
-            let run = self.start(observer, order, report);
+            let run = self.start(observer, operation, report);
             let results = self.supervise(&run).await;
             self.finish(&run, results).await
         })
@@ -73,12 +78,12 @@ impl ClusterScaler {
         }
     }
 
-    fn start(&self, observer: ClusterObserver, order: Order, report: Reporter) -> Run {
+    fn start(&self, observer: ClusterObserver, operation: Operation, report: Reporter) -> Run {
         let nonce = (self.nonces)();
         let state = OperationState {
             nonce: nonce.clone(),
-            kind: order.kind(),
-            reason: order.reason(),
+            kind: operation.kind(),
+            reason: operation.reason(),
             started_at: self.cloud.clock().now(),
             clones: vec![CloneProgress::default()],
             outcome: None,
@@ -90,8 +95,8 @@ impl ClusterScaler {
             cloud,
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),
-            terms: order.terms(),
-            order,
+            terms: operation.terms(),
+            operation,
             nonce,
             health_checks: AsyncMutex::default(),
             turn: AsyncMutex::default(),
@@ -128,7 +133,7 @@ impl ClusterScaler {
 
 /// Does what the next holder of the lock relies on.
 async fn conclude(run: &Run, results: &[DropletResult]) {
-    if run.order.kind().is_scaling {
+    if run.operation.kind().is_scaling {
         update_backoff(run, results).await;
     }
     if run.base().is_some() {
@@ -138,7 +143,7 @@ async fn conclude(run: &Run, results: &[DropletResult]) {
 }
 
 fn interrupted(run: &Run) -> Stop {
-    let advice = match (run.order.kind().is_scaling, lock(&run.remains).is_empty()) {
+    let advice = match (run.operation.kind().is_scaling, lock(&run.remains).is_empty()) {
         (true, _) => HOW_TO_FINISH,
         (false, false) => HOW_TO_PUT_BACK,
         (false, true) => "Run it again",

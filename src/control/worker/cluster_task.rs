@@ -28,7 +28,7 @@ use super::{
     ClusterController, ClusterSetup, ClusterState, Command, ConnectionState, DropletDetail, Evaluation, EventKind,
     Outage, PastMetrics, detail, event,
 };
-use crate::control::scaling::{Deployment, OperationState, Order, Reporter};
+use crate::control::scaling::{Deployment, Operation, OperationState, Reporter};
 use crate::control::setup::SetupError;
 use crate::io::cloud::{CloudError, TagSummary};
 use crate::model::cluster::{
@@ -37,21 +37,17 @@ use crate::model::cluster::{
 use crate::model::findings::Level;
 use crate::model::policy::{Policy, ScalingMode};
 
-/// What the task of a cluster receives.
-pub(super) enum Instruction {
-    Command(Command),
-    Order(Order),
-}
-
 /// What survives a crash of the task: pending commands, the view state that they set, and the configured policy.
 pub(super) struct Inbox {
-    pub commands: mpsc::UnboundedReceiver<Instruction>,
+    pub commands: mpsc::UnboundedReceiver<Command>,
     /// The configured policy. The published one only has the limits that apply now.
     pub policy: Arc<Policy>,
     /// Whether this is the cluster that is shown.
     pub is_focused: bool,
     /// The droplet whose details are shown.
     pub inspected: Option<DropletId>,
+    /// A confirmed operation that waits for another one.
+    pub queued: Option<Operation>,
     /// Whether a person has started or taken back a release here. Then it continues without autoscaling, too.
     pub has_requested_release: bool,
 }
@@ -93,8 +89,6 @@ pub(super) struct ClusterTask<'a> {
     history_range: Duration,
     samples_revision: Option<u64>,
     operation: Option<JoinHandle<OperationState>>,
-    /// A confirmed operation that waits for another one.
-    queued: Option<Order>,
     /// A confirmed release whose snapshot is being taken.
     awaiting_snapshot: Option<Deployment>,
     /// A changed configuration, which waits for the end of the operation.
@@ -139,7 +133,6 @@ impl<'a> ClusterTask<'a> {
             history_range: range,
             samples_revision: None,
             operation: None,
-            queued: state.queued.clone().map(Order::from),
             awaiting_snapshot: None,
             new_setup: None,
             reporter: Arc::new(move |state: &OperationState| {
@@ -167,14 +160,14 @@ impl<'a> ClusterTask<'a> {
             tokio::select! {
                 // The progress of an operation must come before its end.
                 biased;
-                instruction = self.inbox.commands.recv() => match instruction {
-                    Some(Instruction::Command(command)) => self.handle_command(&command),
-                    Some(Instruction::Order(order)) => self.run_requested(order),
-                    None => {
+                command = self.inbox.commands.recv() => {
+                    let Some(command) = command else {
+                        self.drop_queued();
                         self.announce(false).await;
                         return None;
-                    }
-                },
+                    };
+                    self.handle_command(command);
+                }
                 Some(progress) = self.progress.recv() => self.handle_progress(progress),
                 Some(result) = OptionFuture::from(self.operation.as_mut()) => self.handle_operation_end(result),
                 Some(job) = self.jobs.join_next() => self.handle_job(job),
@@ -187,14 +180,14 @@ impl<'a> ClusterTask<'a> {
         }
     }
 
-    fn handle_command(&mut self, command: &Command) {
-        match *command {
+    fn handle_command(&mut self, command: Command) {
+        match command {
             Command::Refresh { .. } => {
                 self.must_clear_name_cache = true;
                 self.refresh_soon();
             }
             Command::Auto { on, .. } => self.set_autoscaling(on),
-            Command::Run { ref operation, .. } => self.run_requested(operation.clone().into()),
+            Command::Run { operation, .. } => self.run_requested(operation),
             Command::Focus { cluster } => {
                 self.inbox.is_focused = cluster == self.index;
                 self.schedule();
@@ -211,12 +204,12 @@ impl<'a> ClusterTask<'a> {
                 let detail = self.details.inspect(droplet);
                 self.show_detail(detail);
             }
-            Command::Configure { ref setup, .. } => {
-                self.new_setup = Some(setup.clone());
+            Command::Configure { setup, .. } => {
+                self.new_setup = Some(setup);
                 self.log(EventKind::Configured);
             }
-            Command::ReportConfiguration { ref problem, .. } => {
-                self.log(EventKind::ConfigurationProblem(problem.clone()));
+            Command::ReportConfiguration { problem, .. } => {
+                self.log(EventKind::ConfigurationProblem(problem));
             }
             Command::Show { .. } | Command::Demo(_) => {}
         }

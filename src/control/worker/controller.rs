@@ -11,9 +11,9 @@ use super::operation::OperationRunner;
 use super::presence::announce;
 use super::upgrade::{Upgrade, adopt_former_clones};
 use crate::control::journal::{Journal, JournalWriter};
-use crate::control::next::{Goal, Situation, decided_change};
+use crate::control::next::{Goal, Situation};
 use crate::control::observe::{ClusterObserver, MetricSelection, Samples};
-use crate::control::scaling::{Change, Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags};
+use crate::control::scaling::{Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags};
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, Series, parse_releasing};
 use crate::model::findings::{Finding, findings, other_limits};
@@ -33,11 +33,6 @@ pub struct Evaluation {
 }
 
 impl Evaluation {
-    /// Returns the change that the decision asks for.
-    pub fn change(&self) -> Option<Change> {
-        decided_change(&self.decision)
-    }
-
     pub(crate) fn situation<'a>(&'a self, spec: &'a ClusterSpec) -> Situation<'a> {
         Situation { observation: &self.observation, spec, policy: &self.policy }
     }

@@ -119,23 +119,23 @@ impl<'a> Driver<'a> {
                     self.controller.start_drains(&observation);
                 }
                 let answer = next(goal, situation, &self.attempts);
-                let operation = match (answer.clone(), last.take()) {
+                let due = match (answer.clone(), last.take()) {
                     (answer, _) if goal.is_ended_at(&answer) => return Ok(()),
                     // An operation that has not changed anything is repeated only after a while.
-                    (Next::Do(operation), last) if last.as_ref() != Some(&operation) => operation,
+                    (Next::Do(due), last) if last.as_ref() != Some(&due) => due,
                     // It plans again with the lock, and the journal gets its refusal.
-                    (Next::Blocked(Obstacle::Refused(Some(order), _)), _) if matches!(goal, Goal::Autoscale(_)) => {
-                        order.into()
+                    (Next::Blocked(Obstacle::Refused(Some(operation), _)), _) if matches!(goal, Goal::Autoscale(_)) => {
+                        operation.into()
                     }
                     _ => {
                         self.wait(answer, situation).await?;
                         continue;
                     }
                 };
-                if self.run(goal, &operation, &observation).await? {
+                if self.run(goal, &due, &observation).await? {
                     return Ok(());
                 }
-                last = Some(operation);
+                last = Some(due);
             }
         })
     }
@@ -196,25 +196,24 @@ impl<'a> Driver<'a> {
     }
 
     /// Runs an operation. Returns true if that ends the goal.
-    async fn run(&mut self, goal: &Goal, operation: &NextOperation, observation: &Observation) -> Result<bool, Halt> {
-        if let Some(text) = &operation.announcement {
+    async fn run(&mut self, goal: &Goal, due: &NextOperation, observation: &Observation) -> Result<bool, Halt> {
+        if let Some(text) = &due.announcement {
             self.say_once(text, text);
         }
-        unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, operation, observation))).await?;
-        let running =
-            self.controller.runner().run(operation.order.clone(), Arc::clone(&self.report), self.stop.clone());
+        unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, due, observation))).await?;
+        let running = self.controller.runner().run(due.operation.clone(), Arc::clone(&self.report), self.stop.clone());
         let state = tokio::select! {
             biased;
             state = running => state,
             () = self.stop.cancelled().then(|()| sleep(STOP_TIMEOUT)) => return Err(Halt::Abandoned),
         };
-        let (is_end, outcome) = (goal.is_ended_by(&operation.order, &state), state.outcome.clone());
+        let (is_end, outcome) = (goal.is_ended_by(&due.operation, &state), state.outcome.clone());
         self.own_lock = Some(state.nonce.clone());
         self.attempts.operations.push(state);
         let Some(outcome) = outcome.filter(|_| !self.stop.is_cancelled()) else { return Err(Halt::Interrupted) };
         // The caller reports the end, and all results of the other goals.
         let is_told = matches!(goal, Goal::Roll(_) | Goal::Deploy(_) | Goal::Release(_) | Goal::Discard(..));
-        let is_last = if outcome.is_done() { operation.step == Some(StepAction::Finish) } else { is_end };
+        let is_last = if outcome.is_done() { due.step == Some(StepAction::Finish) } else { is_end };
         if is_told && !is_last {
             self.say_once(outcome.text(), outcome.text());
         }
@@ -227,8 +226,8 @@ impl<'a> Driver<'a> {
         Ok(is_end)
     }
 
-    async fn prepare(&mut self, goal: &Goal, operation: &NextOperation, observation: &Observation) {
-        if operation.accepts_version() {
+    async fn prepare(&mut self, goal: &Goal, due: &NextOperation, observation: &Observation) {
+        if due.accepts_version() {
             self.compare_versions(observation).await;
         } else if matches!(goal, Goal::Deploy(_)) {
             self.controller.clean_up(observation).await;

@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::control::journal::Journal;
 use crate::control::observe::ClusterObserver;
-use crate::control::scaling::{ClusterScaler, Nonces, OperationState, Order, Reporter};
+use crate::control::scaling::{ClusterScaler, Nonces, Operation, OperationState, Reporter};
 use crate::io::cloud::{DynCloud, RecentRequests};
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::Policy;
@@ -32,15 +32,20 @@ impl OperationRunner {
     }
 
     /// Runs an operation until it ends. When `stop` is cancelled, it releases its lock and ends, and any controller can finish it.
-    pub fn run(self, order: Order, report: Reporter, stop: CancellationToken) -> BoxFuture<'static, OperationState> {
+    pub fn run(
+        self,
+        operation: Operation,
+        report: Reporter,
+        stop: CancellationToken,
+    ) -> BoxFuture<'static, OperationState> {
         Box::pin(async move {
             let recent = RecentRequests::default();
             let cloud = self.cloud.with_log(&recent);
             let observer = self.observer.with_cloud(Arc::clone(&cloud));
             let scaler = ClusterScaler::new(cloud, self.spec, self.policy, self.nonces)
                 .recording_output(self.journal.output_recorder());
-            let report = self.journal.record_order(&order, recent, report);
-            let mut running = scaler.run(observer, order, report);
+            let report = self.journal.record_operation(&operation, recent, report);
+            let mut running = scaler.run(observer, operation, report);
             tokio::select! {
                 biased;
                 state = &mut running => state,

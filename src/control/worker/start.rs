@@ -11,11 +11,11 @@ use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::account::AccountTask;
-use super::cluster_task::{ClusterTask, Inbox, Instruction};
+use super::cluster_task::{ClusterTask, Inbox};
 use super::{AccountSetup, AccountState, AppState, ClusterState, Command, DemoCommand, EventKind, event};
 use crate::control::journal::JournalWriter;
-use crate::control::scaling::{Nonces, Order};
-use crate::io::cloud::{Cloud, DynCloud};
+use crate::control::scaling::{Nonces, OperationKind};
+use crate::io::cloud::DynCloud;
 use crate::io::live::LiveSource;
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::{Policy, Refusal};
@@ -84,16 +84,10 @@ pub struct ClusterSetup {
 pub struct Handle {
     pub state: watch::Receiver<Arc<AppState>>,
     pub commands: mpsc::Sender<Command>,
-    orders: mpsc::UnboundedSender<(usize, Order)>,
     stop: DropGuard,
 }
 
 impl Handle {
-    /// Like [`Command::Run`], for any operation. Returns false if the worker has ended.
-    pub(crate) fn order(&self, cluster: usize, order: Order) -> bool {
-        self.orders.send((cluster, order)).is_ok()
-    }
-
     /// Ends the worker. A running operation releases its lock, so that it can be continued immediately. After `longest`,
     /// this no longer waits for it.
     pub async fn stop(&self, longest: Duration) {
@@ -136,13 +130,8 @@ impl Shared {
 }
 
 /// Starts the worker on the current runtime.
-pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
-    spawn_tasks(cloud, setup)
-}
-
-fn spawn_tasks(cloud: Arc<dyn DynCloud>, setup: Setup) -> Handle {
+pub fn start(cloud: Arc<dyn DynCloud>, setup: Setup) -> Handle {
     let (commands, received) = mpsc::channel(MAX_WAITING_COMMANDS);
-    let (orders, ordered) = mpsc::unbounded_channel();
     let stopped = CancellationToken::new();
     let stop = stopped.clone().drop_guard();
     let refusal = Refusal::from_flags(setup.read_only, setup.dry_run);
@@ -177,14 +166,15 @@ fn spawn_tasks(cloud: Arc<dyn DynCloud>, setup: Setup) -> Handle {
             policy,
             is_focused: Some(index) == setup.focus,
             inspected: None,
+            queued: None,
             has_requested_release: false,
         };
         tokio::spawn(run_cluster(Arc::clone(&shared), index, inbox));
         sender
     };
     let tasks = (0..setup.clusters.len()).map(start_task).collect();
-    tokio::spawn(forward(received, ordered, tasks, account, setup.demo, stopped));
-    Handle { state, commands, orders, stop }
+    tokio::spawn(forward(received, tasks, account, setup.demo, stopped));
+    Handle { state, commands, stop }
 }
 
 fn initial_state(
@@ -220,9 +210,11 @@ async fn run_cluster(shared: Arc<Shared>, index: usize, mut inbox: Inbox) {
         let now = shared.cloud.clock().now();
         shared.update(index, |cluster| {
             event::record(cluster, now, EventKind::TaskCrashed(error.to_owned()));
-            if let Some(operation) = cluster.queued.take() {
-                event::record(cluster, now, EventKind::OperationDropped(operation.kind()));
+            let release = cluster.awaited_snapshot().map(|_| OperationKind::DEPLOY);
+            if let Some(kind) = inbox.queued.take().map(|operation| operation.kind()).or(release) {
+                event::record(cluster, now, EventKind::OperationDropped(kind));
             }
+            cluster.queued = None;
         });
         delay = RESTART_DELAY;
     }
@@ -236,8 +228,7 @@ fn message(panic: &(dyn Any + Send)) -> &str {
 /// Forwards commands until the worker is stopped or all senders are gone. The tasks end with it.
 async fn forward(
     mut commands: mpsc::Receiver<Command>,
-    mut orders: mpsc::UnboundedReceiver<(usize, Order)>,
-    tasks: Vec<mpsc::UnboundedSender<Instruction>>,
+    tasks: Vec<mpsc::UnboundedSender<Command>>,
     account: Option<mpsc::UnboundedSender<Command>>,
     demo: Option<mpsc::Sender<DemoCommand>>,
     stopped: CancellationToken,
@@ -246,15 +237,9 @@ async fn forward(
         let command = tokio::select! {
             biased;
             () = stopped.cancelled() => return,
-            Some(command) = commands.recv() => command,
-            Some((cluster, order)) = orders.recv() => {
-                if let Some(task) = tasks.get(cluster) {
-                    let _ = task.send(Instruction::Order(order));
-                }
-                continue;
-            }
-            else => return,
+            command = commands.recv() => command,
         };
+        let Some(command) = command else { return };
         if let Some(account) = &account {
             let _ = account.send(command.clone());
         }
@@ -278,7 +263,7 @@ async fn forward(
         };
         for task in receivers {
             // A task only ends with this function.
-            let _ = task.send(Instruction::Command(command.clone()));
+            let _ = task.send(command.clone());
         }
     }
 }

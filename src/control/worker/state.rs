@@ -8,9 +8,10 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{AccountState, Event, Retry};
+use crate::compat::scaling as released;
 use crate::control::next::{Attempts, Goal, Next, Situation, next, outlook};
 use crate::control::observe::Samples;
-use crate::control::scaling::{Change, Deployment, Intent, Operation, OperationState, Plan, PlanOptions};
+use crate::control::scaling::{Change, Deployment, Operation, OperationState, Plan, PlanOptions};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, Usage};
 use crate::model::cluster::{
     Bill, ClusterSpec, DropletId, Group, LabelledSeries, Metric, Observation, ScalingRecord, Series, Unit,
@@ -81,8 +82,8 @@ pub struct ClusterState {
     pub decision: Option<Arc<Decision>>,
     /// The running operation, or the last one.
     pub operation: Option<Arc<OperationState>>,
-    /// A confirmed operation that waits until an unfinished one is completed.
-    pub queued: Option<Operation>,
+    /// A confirmed operation that waits until an unfinished one is completed. A reboot waits there, too, but is not shown.
+    pub queued: Option<released::Operation>,
     /// How many operations have succeeded (true) or failed (false), by the key of their kind.
     pub operation_counts: BTreeMap<(&'static str, bool), u64>,
     /// The events, oldest first.
@@ -128,10 +129,14 @@ impl ClusterState {
         self.operation.as_deref().filter(|operation| operation.outcome.is_none())
     }
 
+    pub(super) fn set_queued(&mut self, operation: Option<Operation>) {
+        self.queued = operation.and_then(released::Operation::describing);
+    }
+
     /// Returns the confirmed release whose snapshot is being taken.
     pub(crate) fn release_after_snapshot(&self) -> Option<&Deployment> {
         match &self.queued.as_ref()?.change {
-            Change::Deploy(deployment) if deployment.lacks_snapshot() => Some(deployment),
+            released::Change::Deploy(deployment) if deployment.lacks_snapshot() => Some(deployment),
             _ => None,
         }
     }
@@ -142,14 +147,10 @@ impl ClusterState {
     }
 
     /// Plans a change that a person may request now. Data from before the end of our last operation may still show its lock.
-    pub fn plan(&self, change: &Change) -> Option<Result<Plan, Refusal>> {
-        self.plan_intent(&change.clone().into())
-    }
-
-    pub(crate) fn plan_intent(&self, intent: &Intent) -> Option<Result<Plan, Refusal>> {
+    pub(crate) fn plan_change(&self, change: &Change) -> Option<Result<Plan, Refusal>> {
         let own = self.operation.as_ref().map(|operation| &operation.nonce);
         let options = PlanOptions { own, force: true };
-        Some(intent.plan(
+        Some(change.plan(
             self.observation.as_ref().filter(|_| self.group.is_none())?,
             &self.spec,
             &self.policy,

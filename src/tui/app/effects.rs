@@ -43,10 +43,6 @@ impl App {
                 Effect::ToggleColumn(column) => self.shared.settings.toggle_column(column),
                 Effect::Toast(level, text) => self.toast(level, text),
                 Effect::Run(task) => self.tasks.push(task),
-                Effect::Order(cluster, order) => match order.operation() {
-                    Some(operation) => self.tasks.push(Task::Send(Command::Run { cluster, operation })),
-                    None => self.orders.push((cluster, order)),
-                },
             }
         }
     }

@@ -13,7 +13,8 @@ use crate::util::text::clean;
 
 impl App {
     /// Handles input. Returns what the event loop has to do.
-    pub fn handle_event(&mut self, event: &Event) -> Vec<Task> {
+    #[doc(hidden)]
+    pub fn handle_input(&mut self, event: &Event) -> Vec<Task> {
         self.update_time();
         match event {
             Event::Key(key) if key.kind != KeyEventKind::Release => self.handle_key(key),
@@ -26,7 +27,7 @@ impl App {
             // The event may have changed the screen, so clicks are ignored until the next frame.
             self.shared.targets.borrow_mut().clear();
         }
-        self.take_tasks()
+        self.drain_tasks()
     }
 
     fn handle_key(&mut self, key: &KeyEvent) {

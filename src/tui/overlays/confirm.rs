@@ -10,9 +10,7 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Padding;
 
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::scaling::{
-    Change, Intent, OperationKind, Order, Plan, PlannedDroplets, Selection, change_to_count,
-};
+use crate::control::scaling::{Change, Operation, OperationKind, Plan, PlannedDroplets, Selection, change_to_count};
 use crate::control::worker::{ClusterState, Command, ConnectionState};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{DropletId, plural};
@@ -31,11 +29,11 @@ const WIDTH: u16 = 76;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Question {
     /// Run this operation?
-    Operate(Intent),
+    Operate(Change),
     /// Change to this many droplets? What that takes can change while the dialog is open.
     Scale(usize),
     /// Run it although it interrupts jobs? This follows the first question.
-    InterruptJobs(Intent),
+    InterruptJobs(Change),
     /// Turn autoscaling on?
     Auto,
     /// Quit, although something stops with the program?
@@ -61,7 +59,6 @@ struct Dialog {
 #[derive(Debug, Clone, PartialEq, Default)]
 struct ConfirmedEffect {
     tasks: Vec<Task>,
-    order: Option<(usize, Order)>,
     /// The question that has to be answered before anything happens.
     next: Option<Question>,
     droplets: Option<PlannedDroplets>,
@@ -69,8 +66,8 @@ struct ConfirmedEffect {
 
 /// Asks whether to run an operation of the kind with this key, on this droplet if it is about one.
 pub fn confirm(key: &str, droplet: Option<DropletId>) -> Vec<Effect> {
-    vec![match Intent::of_key(key, droplet) {
-        Some(intent) => Effect::Show(Box::new(Confirm::new(Question::Operate(intent)))),
+    vec![match Change::of_key(key, droplet) {
+        Some(change) => Effect::Show(Box::new(Confirm::new(Question::Operate(change)))),
         None => Effect::Toast(Level::Info, "Select a droplet first".to_owned()),
     }]
 }
@@ -103,19 +100,19 @@ impl Confirm {
 
     /// Chooses the droplets as soon as nothing else is running. After that, the choice is fixed.
     fn choose_droplets(&mut self, cluster: &ClusterState) {
-        if let Question::Operate(Intent::Change(change @ Change::Down(Selection::Count(_)))) = &self.question
+        if let Question::Operate(change @ Change::Down(Selection::Count(_))) = &self.question
             && !cluster.is_operating()
-            && let Some(Ok(plan)) = cluster.plan(change)
+            && let Some(Ok(plan)) = cluster.plan_change(change)
         {
-            (self.question, self.is_chosen) = (Question::Operate(plan.change.into()), true);
+            (self.question, self.is_chosen) = (Question::Operate(plan.change), true);
         }
     }
 
     fn describe_effect(&self, context: &Context) -> Dialog {
         let dialog = match &self.question {
-            Question::Operate(intent) => explain_operation(context, intent, self.is_chosen),
+            Question::Operate(change) => explain_operation(context, change, self.is_chosen),
             Question::Scale(count) => explain_scaling(context, *count),
-            Question::InterruptJobs(intent) => interrupt_jobs(context, intent),
+            Question::InterruptJobs(change) => interrupt_jobs(context, change),
             Question::Auto => turn_on_auto(context),
             Question::Quit => return quit(context),
         };
@@ -137,12 +134,11 @@ impl Confirm {
         if dialog.button.is_none() || !is_read {
             return Vec::new();
         }
-        let ConfirmedEffect { tasks, order, next, .. } = dialog.effect;
+        let ConfirmedEffect { tasks, next, .. } = dialog.effect;
         if let Some(question) = next {
             return vec![Effect::Show(Box::new(Self::new(question)))];
         }
-        let order = order.map(|(cluster, order)| Effect::Order(cluster, order));
-        std::iter::once(Effect::Close).chain(tasks.into_iter().map(Effect::from)).chain(order).collect()
+        std::iter::once(Effect::Close).chain(tasks.into_iter().map(Effect::from)).collect()
     }
 
     /// Returns true while the key or the click that has answered the first question could also answer this one.
@@ -258,16 +254,16 @@ impl Confirm {
 }
 
 /// Plans an operation, or explains why that is impossible at the moment.
-fn plan(context: &Context, intent: &Intent) -> Result<Plan, String> {
+fn plan(context: &Context, change: &Change) -> Result<Plan, String> {
     // A release waits for its turn, and a pause needs none.
-    if context.cluster.is_operating() && !intent.kind().is_of_release() && !intent.kind().is_of_pause() {
+    if context.cluster.is_operating() && !change.kind().is_of_release() && !change.kind().is_of_pause() {
         let time = RunningOperation::find(context).map(|running| format!(" ({})", running.time(context)));
         return Err(format!(
             "An operation is running{}. As soon as it has finished, you can confirm here.",
             time.unwrap_or_default()
         ));
     }
-    match context.cluster.plan_intent(intent) {
+    match context.cluster.plan_change(change) {
         Some(plan) => plan.map_err(|refusal| context.complete(&context.cluster.explain(&refusal))),
         None => Err("The cluster is still being read. Try again in a moment".to_owned()),
     }
@@ -290,16 +286,16 @@ fn describe_request(request: &ApiRequest) -> String {
     format!("{request}{body}")
 }
 
-fn explain_operation(context: &Context, intent: &Intent, is_chosen: bool) -> Dialog {
-    let kind = intent.kind();
-    let plan = match plan(context, intent) {
+fn explain_operation(context: &Context, change: &Change, is_chosen: bool) -> Dialog {
+    let kind = change.kind();
+    let plan = match plan(context, change) {
         Ok(plan) => plan,
         Err(why) => return Dialog { title: kind.title.to_owned(), text: context.sentence(&why), ..Dialog::default() },
     };
     let (text, remarks) = plan.text.split_once("\n\n").unwrap_or((&plan.text, ""));
     let remarks = if is_chosen { "To remove another clone, select it first." } else { remarks };
-    let order = Some((context.settings.cluster, Order::requested(intent.as_planned(&plan))));
-    let next = intent.question_about_jobs(&context.cluster.spec).map(|_| Question::InterruptJobs(intent.clone()));
+    let run = Command::Run { cluster: context.settings.cluster, operation: Operation::requested(plan.change.clone()) };
+    let next = change.question_about_jobs(&context.cluster.spec).map(|_| Question::InterruptJobs(change.clone()));
     Dialog {
         title: format!("{}?", kind.title),
         text: context.complete(text),
@@ -307,14 +303,14 @@ fn explain_operation(context: &Context, intent: &Intent, is_chosen: bool) -> Dia
         warnings: warnings(context, &plan.warnings, kind),
         requests: plan.requests.iter().map(describe_request).collect(),
         button: Some(kind.button),
-        effect: ConfirmedEffect { tasks: Vec::new(), order, next, droplets: Some(plan.droplets) },
+        effect: ConfirmedEffect { tasks: vec![Task::Send(run)], next, droplets: Some(plan.droplets) },
     }
 }
 
 fn explain_scaling(context: &Context, count: usize) -> Dialog {
     let cluster = context.cluster;
     match cluster.observation.as_ref().and_then(|seen| change_to_count(seen, &cluster.spec, count)) {
-        Some(change) => explain_operation(context, &change.into(), false),
+        Some(change) => explain_operation(context, &change, false),
         None => Dialog {
             title: "Scale".to_owned(),
             text: format!("The cluster has {} already.", plural(count, "droplet")),
@@ -323,9 +319,9 @@ fn explain_scaling(context: &Context, count: usize) -> Dialog {
     }
 }
 
-fn interrupt_jobs(context: &Context, intent: &Intent) -> Dialog {
-    let dialog = explain_operation(context, intent, false);
-    let Some(title) = intent.question_about_jobs(&context.cluster.spec).filter(|_| dialog.button.is_some()) else {
+fn interrupt_jobs(context: &Context, change: &Change) -> Dialog {
+    let dialog = explain_operation(context, change, false);
+    let Some(title) = change.question_about_jobs(&context.cluster.spec).filter(|_| dialog.button.is_some()) else {
         return dialog;
     };
     let effect = ConfirmedEffect { next: None, ..dialog.effect };

@@ -74,7 +74,7 @@ impl View for LimitsDialog {
         match action {
             KeyAction::Open => match self.change(context) {
                 Ok(change) => {
-                    return Some(vec![Effect::Show(Box::new(Confirm::new(Question::Operate(change.into()))))]);
+                    return Some(vec![Effect::Show(Box::new(Confirm::new(Question::Operate(change))))]);
                 }
                 Err(error) => self.error = Some(error),
             },

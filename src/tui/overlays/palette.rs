@@ -3,7 +3,7 @@
 use super::choices::sortable;
 use super::{Confirm, List, ListEntry, Question};
 use crate::config::keymap::{Binding, KeyContext};
-use crate::control::scaling::{Change, Intent, Selection};
+use crate::control::scaling::{Change, Selection};
 use crate::model::cluster::{elapsed, format_duration, plural};
 use crate::tui::command::{self, Request};
 use crate::tui::tab::Tab;
@@ -64,21 +64,21 @@ fn typed_entry(line: &str, context: &Context) -> Result<ListEntry, Option<String
             ListEntry::new("Show its logs", "", move || vec![Effect::ShowLogs(scope)])
         }
         Request::Scale(count) => ask(format!("Scale to {}", plural(count, "droplet")), Question::Scale(count)),
-        Request::Operate(intent) => ask(describe(&intent, context), Question::Operate(intent)),
+        Request::Operate(change) => ask(describe(&change, context), Question::Operate(change)),
     })
 }
 
-fn describe(intent: &Intent, context: &Context) -> String {
-    match intent {
-        Intent::Change(Change::Up(count)) => format!("Add {}", plural(*count, "droplet")),
-        Intent::Change(Change::Down(Selection::Count(count))) => format!("Remove {}", plural(*count, "clone")),
-        Intent::Change(Change::Deploy(deployment)) => format!("Release {}", deployment.snapshot),
-        Intent::Pause(Some(pause)) => {
+fn describe(change: &Change, context: &Context) -> String {
+    match change {
+        Change::Up(count) => format!("Add {}", plural(*count, "droplet")),
+        Change::Down(Selection::Count(count)) => format!("Remove {}", plural(*count, "clone")),
+        Change::Deploy(deployment) => format!("Release {}", deployment.snapshot),
+        Change::Pause(Some(pause)) => {
             format!("Pause autoscaling on every machine for {}", format_duration(elapsed(context.now, pause.until)))
         }
-        intent => match intent.droplet().and_then(|id| context.member(id)) {
-            Some(member) => format!("{}: {}", intent.kind().title, member.droplet.name),
-            None => intent.kind().title.to_owned(),
+        change => match change.droplet().and_then(|id| context.member(id)) {
+            Some(member) => format!("{}: {}", change.kind().title, member.droplet.name),
+            None => change.kind().title.to_owned(),
         },
     }
 }

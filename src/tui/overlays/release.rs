@@ -9,8 +9,8 @@ use tui_input::InputRequest;
 
 use super::{Confirm, List, ListEntry, Question};
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::scaling::{Change, Deployment, Order};
-use crate::control::worker::ClusterState;
+use crate::control::scaling::{Change, Deployment, Operation};
+use crate::control::worker::{ClusterState, Command};
 use crate::model::cluster::{Image, Observation, ReleaseState, elapsed};
 use crate::model::findings::Level;
 use crate::model::policy::Refusal;
@@ -23,7 +23,8 @@ pub fn take_back(context: &Context) -> Vec<Effect> {
     // This changes nothing in the cloud, so it needs no confirmation.
     if let Some(mut waiting) = context.cluster.release_after_snapshot().cloned() {
         waiting.release.state = ReleaseState::Rejected;
-        return vec![Effect::Order(context.settings.cluster, Order::requested(Change::Deploy(waiting)))];
+        let operation = Operation::requested(Change::Deploy(waiting));
+        return vec![Command::Run { cluster: context.settings.cluster, operation }.into()];
     }
     match context.cluster.observation.as_deref().and_then(Deployment::undo) {
         Some(undo) => choose_options(undo, context.cluster),
@@ -32,7 +33,7 @@ pub fn take_back(context: &Context) -> Vec<Effect> {
 }
 
 fn confirm(deployment: Deployment) -> Vec<Effect> {
-    vec![Effect::Show(Box::new(Confirm::new(Question::Operate(Change::Deploy(deployment).into()))))]
+    vec![Effect::Show(Box::new(Confirm::new(Question::Operate(Change::Deploy(deployment)))))]
 }
 
 /// Offers what `--extra` and `--retire-base` do where that makes a difference, and then asks for confirmation.

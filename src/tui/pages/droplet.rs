@@ -10,7 +10,7 @@ use ratatui::widgets::Paragraph;
 use serde_json::json;
 
 use crate::config::keymap::KeyAction;
-use crate::control::scaling::{Intent, OperationKind};
+use crate::control::scaling::{Change, OperationKind};
 use crate::control::worker::{DropletDetail, FileSystem, Quantity};
 use crate::io::cloud::ActionStatus;
 use crate::io::live::LiveSample;
@@ -189,8 +189,8 @@ impl View for DropletPage {
 
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let is_possible = |kind: &&OperationKind| {
-            let intent = Intent::of_key(kind.key, Some(self.id)).filter(|intent| intent.droplet() == Some(self.id));
-            intent.and_then(|intent| context.cluster.plan_intent(&intent)).is_some_and(|plan| plan.is_ok())
+            let change = Change::of_key(kind.key, Some(self.id)).filter(|change| change.droplet() == Some(self.id));
+            change.and_then(|change| context.cluster.plan_change(&change)).is_some_and(|plan| plan.is_ok())
         };
         let changes = OperationKind::ALL.into_iter().chain([OperationKind::REBOOT]).filter(is_possible);
         let changes = changes.map(|kind| (KeyAction::Operate(kind.key), kind.button));

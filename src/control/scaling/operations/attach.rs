@@ -1,6 +1,7 @@
 //! Puts a droplet back behind the load balancer, and waits until it is healthy. If it is not, it stays there: the load balancer sends it
 //! no requests until it passes its health check.
 
+use crate::compat::scaling as released;
 use crate::control::scaling::droplet::balancer::HealthResults;
 use crate::control::scaling::droplet::outside;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
@@ -27,7 +28,7 @@ impl OperationKind {
         direction: ScalingAction::Up,
         is_scaling: false,
         phases: &[Phase::Lock, Phase::Attach, Phase::Cleanup, Phase::Health],
-        request: |droplet| droplet.map(Change::Attach),
+        request: |droplet| droplet.map(released::Change::Attach),
     };
 }
 

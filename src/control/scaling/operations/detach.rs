@@ -1,5 +1,6 @@
 //! Takes a droplet out of the load balancer, for example to debug it. It keeps running.
 
+use crate::compat::scaling as released;
 use crate::control::scaling::droplet::outside::{self, check_minimum, needs_protection};
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{DropletResult, Stop};
@@ -21,7 +22,7 @@ impl OperationKind {
         direction: ScalingAction::Down,
         is_scaling: false,
         phases: &[Phase::Lock, Phase::Mark, Phase::Detach],
-        request: |droplet| droplet.map(Change::Detach),
+        request: |droplet| droplet.map(released::Change::Detach),
     };
 }
 

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::fmt::{Display, Write};
+use std::ptr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use serde::Serialize;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::Instant;
 
+use crate::compat::scaling as released;
 use crate::control::scaling::droplet::leave::{Removal, RemovalTerms};
 use crate::control::scaling::droplet::{Form, TaggedClone};
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, format_price, with_lock};
@@ -41,31 +43,36 @@ impl OperationKind {
             Phase::Cleanup,
         ],
         request: |droplet| {
-            Some(Change::Down(droplet.map_or(Selection::Count(1), |droplet| Selection::Droplets(vec![droplet]))))
+            Some(released::Change::Down(
+                droplet.map_or(Selection::Count(1), |droplet| Selection::Droplets(vec![droplet])),
+            ))
         },
     };
 
-    /// The first part of scaling down for workers. It leaves them to finish their jobs.
-    pub(crate) const START_DRAINING: &'static Self = &Self { phases: &[Phase::Lock, Phase::Mark], ..*Self::DOWN };
+    pub(crate) const START_DRAINING: &'static Self = &START_DRAINING;
+    pub(crate) const REMOVE_IDLE: &'static Self = &REMOVE_IDLE;
 
-    /// The second part, after their last jobs.
-    pub(crate) const REMOVE_IDLE: &'static Self = &Self {
-        activity: "Removing idle workers",
-        // The first part has changed the number of droplets that serve.
-        direction: ScalingAction::NoChange,
-        phases: &[],
-        ..*Self::DOWN
-    };
-
-    /// Returns true for [`Self::START_DRAINING`]. Both parts are equal to [`Self::DOWN`], since they are one operation for people.
     pub(crate) fn only_starts_draining(&self) -> bool {
-        self.phases.last() == Some(&Phase::Mark)
+        ptr::eq(self, Self::START_DRAINING)
     }
 
     pub(crate) fn removes_idle(&self) -> bool {
-        self == Self::DOWN && self.is_recovery()
+        ptr::eq(self, Self::REMOVE_IDLE)
     }
 }
+
+/// The first part of scaling down for workers, which leaves them to finish their jobs. Both parts are equal to the whole, since they are
+/// one operation for people. As statics, they can still be told apart.
+static START_DRAINING: OperationKind = OperationKind { phases: &[Phase::Lock, Phase::Mark], ..*OperationKind::DOWN };
+
+/// The second part, after their last jobs.
+static REMOVE_IDLE: OperationKind = OperationKind {
+    activity: "Removing idle workers",
+    // The first part has changed the number of droplets that serve.
+    direction: ScalingAction::NoChange,
+    phases: &[],
+    ..*OperationKind::DOWN
+};
 
 /// The operation ended before it worked on the clone.
 const UNCHANGED: Achievement = Achievement::unfinished(["was not changed", "were not changed"]);

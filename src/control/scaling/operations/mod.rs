@@ -1,5 +1,5 @@
 //! The kinds of operations, one file for each: its words, its plan with the price, and the steps of `droplet` that it is composed
-//! of. A new kind is a file here, a variant of [`Intent`], and a key or a command that requests it.
+//! of. A new kind is a file here, a variant of [`Change`], and a key or a command that requests it.
 
 mod attach;
 pub(super) mod deploy;
@@ -8,7 +8,7 @@ mod down;
 mod limit;
 pub(super) mod pause;
 mod power_on;
-pub(super) mod reboot;
+mod reboot;
 mod recover;
 mod replace;
 mod roll;
@@ -24,8 +24,9 @@ use futures::FutureExt;
 use super::plan::PlanContext;
 use super::result::{DropletResult, Stop};
 use super::run::{BackoffScope, Pace, Reads, Run, Terms};
-use super::{Intent, OperationKind, Order, Plan, PlanOptions};
-use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, TemporaryLimits};
+use super::{Operation, OperationKind, Plan, PlanOptions};
+use crate::io::cloud::RebootMethod;
+use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, Pause, TemporaryLimits};
 use crate::model::policy::{Policy, Refusal};
 use crate::model::release::Deployment;
 
@@ -37,6 +38,8 @@ pub enum Change {
     Down(Selection),
     /// Finishes or undoes unfinished operations.
     Recover,
+    /// Continues the removal of workers that have finished their jobs.
+    RemoveIdle,
     /// Takes a droplet out of the load balancer.
     Detach(DropletId),
     /// Puts a droplet back behind the load balancer.
@@ -44,6 +47,7 @@ pub enum Change {
     /// Puts all clones back that no person has taken out.
     AttachAll,
     PowerOn(DropletId),
+    Reboot(DropletId, RebootMethod),
     /// Starts a release, or takes it back.
     Deploy(Deployment),
     /// Makes the next step of the running release.
@@ -52,6 +56,8 @@ pub enum Change {
     Roll(RollingTask),
     /// Sets limits for a while, or ends them.
     Limit(Option<TemporaryLimits>),
+    /// Pauses autoscaling, or ends the pause.
+    Pause(Option<Pause>),
 }
 
 /// The clones that scaling down removes.
@@ -64,7 +70,7 @@ pub enum Selection {
 }
 
 impl OperationKind {
-    /// All kinds that a [`Change`] can have.
+    /// The kinds of 0.2.0, which the service counts.
     pub const ALL: [&'static Self; 10] = [
         Self::UP,
         Self::DOWN,
@@ -84,19 +90,34 @@ impl OperationKind {
 }
 
 impl Change {
+    /// Returns what the key or command of this kind asks for while this droplet is selected.
+    pub(crate) fn of_key(key: &str, droplet: Option<DropletId>) -> Option<Self> {
+        let down = Self::Down(droplet.map_or(Selection::Count(1), |id| Selection::Droplets(vec![id])));
+        let of_droplet = droplet.into_iter().flat_map(|id| {
+            let reboots = [RebootMethod::Graceful, RebootMethod::PowerCycle].map(|method| Self::Reboot(id, method));
+            [Self::Detach(id), Self::Attach(id), Self::PowerOn(id)].into_iter().chain(reboots)
+        });
+        [Self::Up(1), down].into_iter().chain(of_droplet).find(|change| change.kind().key == key)
+    }
+
     /// The kind of operation that makes it.
     pub fn kind(&self) -> &'static OperationKind {
         match self {
             Self::Up(_) => OperationKind::UP,
             Self::Down(_) => OperationKind::DOWN,
             Self::Recover => OperationKind::RECOVER,
+            Self::RemoveIdle => OperationKind::REMOVE_IDLE,
             Self::Detach(_) => OperationKind::DETACH,
             Self::Attach(_) | Self::AttachAll => OperationKind::ATTACH,
             Self::PowerOn(_) => OperationKind::POWER_ON,
+            Self::Reboot(_, RebootMethod::Graceful) => OperationKind::REBOOT,
+            Self::Reboot(_, RebootMethod::PowerCycle) => OperationKind::POWER_CYCLE,
             Self::Deploy(_) => OperationKind::DEPLOY,
             Self::Replace => OperationKind::REPLACE,
             Self::Roll(_) => OperationKind::ROLL,
             Self::Limit(_) => OperationKind::LIMIT,
+            Self::Pause(Some(_)) => OperationKind::PAUSE,
+            Self::Pause(None) => OperationKind::RESUME,
         }
     }
 
@@ -114,14 +135,17 @@ impl Change {
             Self::Up(count) => up::plan(*count, context),
             Self::Down(selection) => down::plan(selection, context),
             Self::Recover => recover::plan(context),
+            Self::RemoveIdle => Ok(Plan { change: Self::RemoveIdle, ..recover::plan(context)? }),
             Self::Detach(id) => detach::plan(*id, context),
             Self::Attach(id) => attach::plan(*id, context),
             Self::AttachAll => attach::plan_all(context),
             Self::PowerOn(id) => power_on::plan(*id, context),
+            Self::Reboot(id, method) => reboot::plan(*id, *method, context),
             Self::Deploy(deployment) => deploy::plan(deployment, context),
             Self::Replace => replace::plan(context),
             Self::Roll(task) => roll::plan(task, context),
             Self::Limit(limits) => limit::plan(*limits, context),
+            Self::Pause(pause) => pause::plan(*pause, context),
         }
     }
 
@@ -129,9 +153,14 @@ impl Change {
     pub fn droplet(&self) -> Option<DropletId> {
         match self {
             Self::Down(Selection::Droplets(ids)) if ids.len() == 1 => ids.first().copied(),
-            Self::Detach(id) | Self::Attach(id) | Self::PowerOn(id) => Some(*id),
+            Self::Detach(id) | Self::Attach(id) | Self::PowerOn(id) | Self::Reboot(id, _) => Some(*id),
             _ => None,
         }
+    }
+
+    /// Returns a question that a person has to answer besides the usual one, if it can interrupt a job.
+    pub(crate) fn question_about_jobs(&self, spec: &ClusterSpec) -> Option<&'static str> {
+        (matches!(self, Self::Reboot(..)) && !spec.has_load_balancer()).then_some("Interrupt its jobs?")
     }
 }
 
@@ -152,7 +181,7 @@ pub fn change_to_count(observation: &Observation, spec: &ClusterSpec, wanted: us
     is_due.then_some(Change::Down(Selection::Count(surplus + idle)))
 }
 
-impl Order {
+impl Operation {
     pub(super) fn terms(&self) -> Terms {
         let usual = Terms {
             is_confirmed: self.is_requested(),
@@ -161,10 +190,10 @@ impl Order {
             pace: Pace::AtOnce,
             backoff: BackoffScope::Scaling,
         };
-        match self.intent {
-            Intent::Change(Change::Up(_)) | Intent::Pause(_) => Terms { reads: Reads::Droplets, ..usual },
-            Intent::Change(Change::Deploy(_)) => Terms { is_planned: true, reads: Reads::Release, ..usual },
-            Intent::Change(Change::Replace) => {
+        match self.change {
+            Change::Up(_) | Change::Pause(_) => Terms { reads: Reads::Droplets, ..usual },
+            Change::Deploy(_) => Terms { is_planned: true, reads: Reads::Release, ..usual },
+            Change::Replace => {
                 let (reads, pace) = (Reads::Verdict, Pace::Spread);
                 Terms { is_planned: true, reads, pace, backoff: BackoffScope::Release, ..usual }
             }
@@ -176,24 +205,20 @@ impl Order {
 impl Run {
     /// Makes the change.
     pub(super) async fn work(&self) -> Result<Vec<DropletResult>, Stop> {
-        let change = match &self.order.intent {
-            Intent::Change(change) => change,
-            Intent::RemoveIdle => return self.recover().await,
-            Intent::Pause(pause) => return self.pause(*pause).await,
-            // With its type erased, callers stay within the compiler's recursion limit.
-            Intent::Reboot(_, method) => return self.reboot(*method).boxed().await,
-        };
-        match *change {
+        match self.operation.change {
             Change::Up(_) => self.up().await,
             Change::Down(_) => self.down().await,
-            Change::Recover => self.recover().await,
+            Change::Recover | Change::RemoveIdle => self.recover().await,
             Change::Detach(_) => self.detach().await,
             Change::Attach(_) | Change::AttachAll => self.attach().await,
             Change::PowerOn(_) => self.power_on().await,
+            // With its type erased, callers stay within the compiler's recursion limit.
+            Change::Reboot(_, method) => self.reboot(method).boxed().await,
             Change::Deploy(ref deployment) => self.deploy(deployment).await,
             Change::Replace => self.replace().await,
             Change::Roll(ref task) => self.roll(task).await,
             Change::Limit(limits) => self.limit(limits).await,
+            Change::Pause(pause) => self.pause(pause).await,
         }
     }
 }

@@ -54,8 +54,7 @@ pub fn plan(pause: Option<Pause>, context: &PlanContext<'_>) -> Result<Plan, Ref
     let new = pause.iter().flat_map(|pause| ApiRequest::add_tag(&pause.tag(&spec.clone_prefix), base.droplet.id));
     let old = replaced_pause_tags(pause, observation, &spec.clone_prefix);
     let requests = new.chain(old.iter().map(|tag| ApiRequest::delete_tag(tag))).collect();
-    // `Change` cannot express a pause. This is the nearest one that is harmless.
-    Ok(Plan { requests, ..context.plan_one(Change::Recover, base, text, Vec::new()) })
+    Ok(Plan { requests, ..context.plan_one(Change::Pause(pause), base, text, Vec::new()) })
 }
 
 impl Run {

@@ -1,5 +1,6 @@
 //! Powers a droplet on. If it is behind the load balancer, this waits until it is healthy.
 
+use crate::compat::scaling as released;
 use crate::control::scaling::droplet::{Form, power};
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Achievement, Done, DropletResult, Stop};
@@ -21,7 +22,7 @@ impl OperationKind {
         direction: ScalingAction::Up,
         is_scaling: false,
         phases: &[Phase::Lock, Phase::Boot, Phase::Health],
-        request: |droplet| droplet.map(Change::PowerOn),
+        request: |droplet| droplet.map(released::Change::PowerOn),
     };
 }
 

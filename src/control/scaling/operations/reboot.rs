@@ -76,8 +76,7 @@ pub fn plan(id: DropletId, method: RebootMethod, context: &PlanContext<'_>) -> R
     ];
     let tags = if is_in_service { rebooting::tags(form) } else { &[] };
     let requests = requests(id, method, tags, balancer.filter(|_| is_in_service));
-    // `Change` cannot express a reboot. This is the nearest one that is harmless.
-    let plan = context.plan_one(Change::PowerOn(id), member, text, requests);
+    let plan = context.plan_one(Change::Reboot(id, method), member, text, requests);
     Ok(Plan { warnings: warnings.into_iter().flatten().collect(), ..plan })
 }
 

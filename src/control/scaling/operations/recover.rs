@@ -10,6 +10,7 @@ use futures::{FutureExt, future};
 
 use super::down::marked_removal_requests;
 use super::replace::is_broken;
+use crate::compat::scaling as released;
 use crate::control::scaling::droplet::balancer::HealthResults;
 use crate::control::scaling::droplet::join::Readiness;
 use crate::control::scaling::droplet::leave::{FINISHING, REMOVED, RemovalTerms};
@@ -38,7 +39,7 @@ impl OperationKind {
         direction: ScalingAction::NoChange,
         is_scaling: true,
         phases: &[],
-        request: |_| Some(Change::Recover),
+        request: |_| Some(released::Change::Recover),
     };
 }
 

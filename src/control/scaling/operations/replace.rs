@@ -36,14 +36,15 @@ impl OperationKind {
         request: |_| None,
     };
 
-    /// A step after the new version has failed.
-    pub(crate) const GO_BACK: &'static Self = &Self { direction: ScalingAction::Down, ..*Self::REPLACE };
+    pub(crate) const GO_BACK: &'static Self = &GO_BACK;
 
-    /// Returns true for [`Self::GO_BACK`], which is equal to [`Self::REPLACE`].
     pub(crate) fn is_going_back(&self) -> bool {
-        self == Self::REPLACE && self.direction == ScalingAction::Down
+        std::ptr::eq(self, Self::GO_BACK)
     }
 }
+
+/// A step after the new version has failed. It is equal to any other step.
+static GO_BACK: OperationKind = OperationKind { direction: ScalingAction::Down, ..*OperationKind::REPLACE };
 
 /// Returns the step to make now, or why there is none.
 fn next_action(PlanContext { observation, spec, policy, options }: &PlanContext<'_>) -> Result<StepAction, Refusal> {

@@ -3,6 +3,7 @@
 use futures::future;
 use tokio::sync::Semaphore;
 
+use crate::compat::scaling as released;
 use crate::control::scaling::droplet::join;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplets, format_price, with_lock};
 use crate::control::scaling::result::{DropletResult, Stop};
@@ -28,7 +29,7 @@ impl OperationKind {
         direction: ScalingAction::Up,
         is_scaling: true,
         phases: &[Phase::Lock, Phase::Create, Phase::Boot, Phase::Attach, Phase::Health, Phase::Cleanup],
-        request: |_| Some(Change::Up(1)),
+        request: |_| Some(released::Change::Up(1)),
     };
 }
 

@@ -20,7 +20,7 @@ use self::lease::{Lease, RETRY_AFTER, host_name};
 pub use self::terms::{BackoffScope, Pace, Reads, Terms};
 pub use self::work::DropletWork;
 use super::result::{DropletResult, Stop};
-use super::{CloneProgress, OperationState, Order, Outcome, Plan, PlanOptions};
+use super::{CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions};
 use crate::control::observe::ClusterObserver;
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::model::cluster::{
@@ -58,7 +58,7 @@ pub struct Run {
     pub spec: Arc<ClusterSpec>,
     /// The configured policy.
     pub policy: Arc<Policy>,
-    pub order: Order,
+    pub operation: Operation,
     pub terms: Terms,
     pub nonce: Nonce,
     pub reader: AsyncMutex<Reader>,
@@ -101,7 +101,7 @@ impl Run {
     }
 
     pub fn plan(&self, observation: &Observation, options: PlanOptions<'_>) -> Result<Plan, Refusal> {
-        self.order.intent.plan(observation, &self.spec, &self.policy.in_force(observation), options)
+        self.operation.change.plan(observation, &self.spec, &self.policy.in_force(observation), options)
     }
 
     /// Decides about the backoff of the release. Only the first call counts.
@@ -117,7 +117,7 @@ impl Run {
     /// Returns the tag of the scaling record, after which the cluster has this many droplets.
     pub fn record_tag(&self, observation: &Observation, count_after: usize) -> &String {
         self.record_tag.get_or_init(|| {
-            let reason = match &self.order.decision {
+            let reason = match &self.operation.decision {
                 Some(decision) => decision.logged_reason(),
                 None => RecordedReason::word("manual"),
             };

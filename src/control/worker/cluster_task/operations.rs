@@ -7,79 +7,87 @@ use tokio::task::JoinError;
 
 use super::{ClusterJob, ClusterTask};
 use crate::control::next::{Goal, Next, Obstacle, allows_next};
-use crate::control::scaling::{Change, Intent, Operation, OperationKind, OperationState, Order, Outcome, Reporter};
+use crate::control::scaling::{Change, Operation, OperationKind, OperationState, Outcome, Reporter};
 use crate::control::worker::{ClusterState, Evaluation, EventKind};
 use crate::model::policy::Refusal;
 
 impl ClusterTask<'_> {
     /// Runs an operation that the user has confirmed. Finishes an interrupted operation first.
-    pub(super) fn run_requested(&mut self, order: Order) {
-        if order.kind().is_of_pause() && self.shared.refusal.is_none() {
-            return self.run_beside(order);
+    pub(super) fn run_requested(&mut self, operation: Operation) {
+        if operation.kind().is_of_pause() && self.shared.refusal.is_none() {
+            return self.run_beside(operation);
         }
-        let is_deployment = order.kind() == OperationKind::DEPLOY;
-        if let Intent::Change(Change::Deploy(deployment)) = &order.intent
+        let is_deployment = operation.kind() == OperationKind::DEPLOY;
+        if let Change::Deploy(deployment) = &operation.change
             && deployment.lacks_snapshot()
             && self.shared.refusal.is_none()
         {
             return self.request_snapshot(deployment.clone());
         }
         // Autoscaling would often be in the way of a release, so that waits.
-        let is_refused = self.operation.is_some() && !(is_deployment && self.queued.is_none());
+        let is_refused = self.operation.is_some() && !(is_deployment && self.inbox.queued.is_none());
         let running = || is_refused.then_some(Refusal::InFlight { host: None, lock_expires_in: None });
         if let Some(refusal) = self.shared.refusal.clone().or_else(running) {
-            return self.log_refusal(&order, refusal);
+            return self.log_refusal(&operation, refusal);
         }
         if is_deployment {
             self.cancel_snapshot();
         }
         self.inbox.has_requested_release |= is_deployment;
         if self.operation.is_some() || (is_deployment && self.is_locked_by_others()) {
-            self.queue(order);
-        } else if let Some(recovery) = self.recovery_before(&order) {
-            self.queue(order);
+            self.queue(operation);
+        } else if let Some(recovery) = self.recovery_before(&operation) {
+            self.queue(operation);
             self.start(recovery);
         } else {
-            self.start(order);
+            self.start(operation);
         }
     }
 
     /// Runs what needs no lock. It does not become the last operation, whose droplets are looked after without autoscaling, too.
-    fn run_beside(&mut self, order: Order) {
-        let running = self.run_order(order, Arc::new(|_| {}));
+    fn run_beside(&mut self, operation: Operation) {
+        let running = self.run_operation(operation, Arc::new(|_| {}));
         self.jobs.spawn(async move { ClusterJob::RanBeside(Box::new(running.await)) });
     }
 
     /// Returns the work of an operation. It holds on to the published state, because a stop of the worker waits until nothing does.
-    fn run_order(&self, order: Order, report: Reporter) -> impl Future<Output = OperationState> + use<> {
+    fn run_operation(&self, operation: Operation, report: Reporter) -> impl Future<Output = OperationState> + use<> {
         let (runner, shared) = (self.runner.fork(), Arc::clone(&self.shared));
         async move {
-            let operation = runner.run(order, report, shared.stopped.clone()).await;
+            let state = runner.run(operation, report, shared.stopped.clone()).await;
             drop(shared);
-            operation
+            state
         }
     }
 
-    fn recovery_before(&self, order: &Order) -> Option<Order> {
-        match self.state.next(&Goal::Request(order.clone()))? {
-            Next::Do(first) if first.order != *order => Some(first.order),
+    fn recovery_before(&self, operation: &Operation) -> Option<Operation> {
+        match self.state.next(&Goal::Request(operation.clone()))? {
+            Next::Do(first) if first.operation != *operation => Some(first.operation),
             _ => None,
         }
     }
 
-    fn queue(&mut self, order: Order) {
-        self.queued = Some(order);
+    fn queue(&mut self, operation: Operation) {
+        self.inbox.queued = Some(operation);
         self.publish_queue();
     }
 
-    fn take_queued(&mut self) -> Option<Order> {
-        self.queued.take().inspect(|_| self.publish_queue())
+    fn take_queued(&mut self) -> Option<Operation> {
+        self.inbox.queued.take().inspect(|_| self.publish_queue())
     }
 
     pub(super) fn publish_queue(&mut self) {
         let release = || Some(Operation::requested(Change::Deploy(self.awaiting_snapshot.clone()?)));
-        (self.state.queued, self.needs_publish) =
-            (self.queued.as_ref().and_then(Order::operation).or_else(release), true);
+        self.state.set_queued(self.inbox.queued.clone().or_else(release));
+        self.needs_publish = true;
+    }
+
+    /// Reports a confirmed operation that will not start, because the worker ends.
+    pub(super) fn drop_queued(&mut self) {
+        if let Some(operation) = self.take_queued() {
+            self.log(EventKind::OperationDropped(operation.kind()));
+            self.shared.update(self.index, |published| published.clone_from(&self.state));
+        }
     }
 
     fn is_locked_by_others(&self) -> bool {
@@ -91,17 +99,19 @@ impl ClusterTask<'_> {
     pub(super) fn run_queued(&mut self) {
         if self.operation.is_none()
             && !self.is_locked_by_others()
-            && let Some(order) = self.take_queued()
+            && let Some(operation) = self.take_queued()
         {
-            self.start(order);
+            self.start(operation);
         }
     }
 
     /// Runs the operation that is due, or reports why it is refused. Returns false if none is due.
     pub(super) fn run_due(&mut self, evaluation: &Evaluation) -> bool {
         match self.state.next(&evaluation.goal()) {
-            Some(Next::Do(due)) => self.start(due.order),
-            Some(Next::Blocked(Obstacle::Refused(Some(order), refusal))) => self.log_refusal(&order, refusal),
+            Some(Next::Do(due)) => self.start(due.operation),
+            Some(Next::Blocked(BlockReason::Refused(Some(operation), refusal))) => {
+                self.log_refusal(&operation, refusal);
+            }
             Some(Next::Wait(_) | Next::Blocked(_) | Next::Done) | None => return false,
         }
         true
@@ -118,27 +128,27 @@ impl ClusterTask<'_> {
         });
         let release = self.inbox.has_requested_release.then_some(Goal::Release(None));
         let due = finish.into_iter().chain(release).find_map(|goal| match self.state.next(&goal)? {
-            Next::Do(due) => evaluation.situation(spec).plan(&due.order).is_ok().then_some(due.order),
+            Next::Do(due) => evaluation.situation(spec).plan(&due.operation).is_ok().then_some(due.operation),
             Next::Wait(_) | Next::Blocked(_) | Next::Done => None,
         });
-        if let Some(order) = due {
-            self.start(order);
+        if let Some(operation) = due {
+            self.start(operation);
         }
     }
 
-    fn log_refusal(&mut self, order: &Order, refusal: Refusal) {
-        let (kind, droplet) = (order.kind(), order.intent.droplet());
+    fn log_refusal(&mut self, operation: &Operation, refusal: Refusal) {
+        let (kind, droplet) = (operation.kind(), operation.change.droplet());
         self.log(EventKind::OperationRefused { kind, droplet, refusal });
     }
 
-    fn start(&mut self, order: Order) {
-        let (droplet, reason) = (order.intent.droplet(), order.reason());
-        self.changes.is_release_own |= order.kind() == OperationKind::DEPLOY;
+    fn start(&mut self, operation: Operation) {
+        let (droplet, reason) = (operation.change.droplet(), operation.reason());
+        self.changes.is_release_own |= operation.kind() == OperationKind::DEPLOY;
         // The results of its steps tell the story of a release.
-        if !order.kind().is_of_release() {
-            self.log(EventKind::OperationStarted { kind: order.kind(), droplet, reason });
+        if !operation.kind().is_of_release() {
+            self.log(EventKind::OperationStarted { kind: operation.kind(), droplet, reason });
         }
-        let running = self.run_order(order, Arc::clone(&self.reporter));
+        let running = self.run_operation(operation, Arc::clone(&self.reporter));
         // Not one of `jobs`, so that it continues if this task crashes.
         self.operation = Some(tokio::spawn(running));
         self.schedule();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 
 use super::{ClusterJob, ClusterTask};
-use crate::control::scaling::{Change, Deployment, OperationKind, Order, Outcome};
+use crate::control::scaling::{Change, Deployment, Operation, OperationKind, Outcome};
 use crate::control::setup::{SNAPSHOT_TIME, SetupError, SnapshotTaker};
 use crate::control::worker::{ClusterState, EventKind, event};
 use crate::io::cloud::ConsistentCloud;
@@ -19,7 +19,7 @@ impl ClusterTask<'_> {
         if deployment.is_undo() {
             return;
         }
-        if self.queued.take_if(|order| order.kind() == OperationKind::DEPLOY).is_some() {
+        if self.inbox.queued.take_if(|operation| operation.kind() == OperationKind::DEPLOY).is_some() {
             self.log(EventKind::OperationDropped(OperationKind::DEPLOY));
         }
         let Some(base) = self.state.observation.as_ref().and_then(|seen| Some(seen.base_member()?.droplet.clone()))
@@ -55,7 +55,7 @@ impl ClusterTask<'_> {
             Ok(image) => {
                 deployment.release.other.image = image.id;
                 self.must_clear_name_cache = true;
-                self.run_requested(Order::requested(Change::Deploy(deployment)));
+                self.run_requested(Operation::requested(Change::Deploy(deployment)));
             }
             Err(error) => {
                 let outcome = Outcome::Failed(error.explain_for_release(name));

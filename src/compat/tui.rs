@@ -1,0 +1,81 @@
+//! The interface with the commands of 0.2.0. It cannot reboot or pause.
+
+use std::sync::Arc;
+use std::thread;
+
+use crossterm::event::Event;
+use tokio::sync::{mpsc, watch};
+
+use super::worker::{Command, convert};
+use crate::control::worker::AppState;
+use crate::model::cluster::Droplet;
+use crate::tui::task::Task as New;
+use crate::tui::{App, LiveRequest, LogRequest, Options, TuiError, TuiExit, show};
+
+/// Something that the event loop does.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Task {
+    /// Sends a command to the worker.
+    Send(Command),
+    /// Copies a text to the terminal's clipboard.
+    Copy(String),
+    /// Writes a text to a new file with this name.
+    Save {
+        name: String,
+        text: String,
+    },
+    /// Opens an SSH session.
+    Ssh(Box<Droplet>),
+    /// Reads these logs from now on, or none.
+    ReadLogs(Option<LogRequest>),
+    /// Reads these live samples from now on, or none.
+    ReadLive(Option<LiveRequest>),
+    /// Ends the pauses after failed logins.
+    RetryLogins,
+    Redraw,
+    Suspend,
+    Quit,
+}
+
+impl Task {
+    fn describing(task: New) -> Self {
+        match task {
+            New::Send(command) => Self::Send(Command::describing(command)),
+            New::Copy(text) => Self::Copy(text),
+            New::Save { name, text } => Self::Save { name, text },
+            New::Ssh(droplet) => Self::Ssh(droplet),
+            New::ReadLogs(request) => Self::ReadLogs(request),
+            New::ReadLive(request) => Self::ReadLive(request),
+            New::RetryLogins => Self::RetryLogins,
+            New::Redraw => Self::Redraw,
+            New::Suspend => Self::Suspend,
+            New::Quit => Self::Quit,
+        }
+    }
+}
+
+impl App {
+    /// Handles input. Returns what the event loop has to do.
+    pub fn handle_event(&mut self, event: &Event) -> Vec<Task> {
+        self.handle_input(event).into_iter().map(Task::describing).collect()
+    }
+
+    /// Returns what the event loop has to do.
+    pub fn take_tasks(&mut self) -> Vec<Task> {
+        self.drain_tasks().into_iter().map(Task::describing).collect()
+    }
+}
+
+/// Runs the interface until the user quits, a signal arrives, or the terminal is gone. Call it on the main thread and outside of
+/// any runtime.
+pub fn run(
+    state: watch::Receiver<Arc<AppState>>,
+    commands: mpsc::Sender<Command>,
+    options: watch::Receiver<Options>,
+) -> Result<TuiExit, TuiError> {
+    let (sender, received) = mpsc::channel(1);
+    let runtime = tokio::runtime::Builder::new_current_thread().build().map_err(TuiError::Terminal)?;
+    let pass = move || runtime.block_on(convert(received, commands, Command::describing));
+    thread::Builder::new().name("commands".to_owned()).spawn(pass).map_err(TuiError::Terminal)?;
+    show(state, sender, options, None)
+}

@@ -1,0 +1,127 @@
+//! The worker with the commands of 0.2.0.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, watch};
+
+use crate::compat::scaling::Operation;
+use crate::control::worker::{self as program, AppState, ClusterSetup, Command as New, DemoCommand, Setup};
+use crate::io::cloud::Cloud;
+use crate::model::cluster::DropletId;
+
+/// A command from the user. `cluster` is an index into [`AppState::clusters`].
+#[derive(Debug, Clone, PartialEq)]
+pub enum Command {
+    /// Refreshes everything now.
+    Refresh { cluster: usize },
+    /// Turns autoscaling on or off.
+    Auto { cluster: usize, on: bool },
+    /// Runs an operation. The user has confirmed it.
+    Run { cluster: usize, operation: Operation },
+    /// Refreshes this cluster at the full rate, and the others less often.
+    Focus { cluster: usize },
+    /// Says what is on the screen while the account or one of its groups has the focus. Only this gets metrics.
+    Show {
+        droplets: Vec<DropletId>,
+        /// The groups, the selected one first.
+        groups: Vec<usize>,
+    },
+    /// Sets how much history is kept.
+    Range {
+        cluster: usize,
+        /// How far back it goes.
+        range: Duration,
+    },
+    /// Fetches details of a droplet until the next such command.
+    Inspect {
+        cluster: usize,
+        /// The droplet, or `None` to stop.
+        droplet: Option<DropletId>,
+    },
+    /// Uses a changed configuration as soon as no operation is running.
+    Configure {
+        cluster: usize,
+        /// Its new configuration. It does not turn autoscaling on or off.
+        setup: ClusterSetup,
+    },
+    /// Reports a problem with a changed configuration.
+    ReportConfiguration { cluster: usize, problem: String },
+    /// Changes the simulated cloud of the demo.
+    Demo(DemoCommand),
+}
+
+impl From<Command> for New {
+    fn from(command: Command) -> Self {
+        match command {
+            Command::Refresh { cluster } => Self::Refresh { cluster },
+            Command::Auto { cluster, on } => Self::Auto { cluster, on },
+            Command::Run { cluster, operation } => Self::Run { cluster, operation: operation.into() },
+            Command::Focus { cluster } => Self::Focus { cluster },
+            Command::Show { droplets, groups } => Self::Show { droplets, groups },
+            Command::Range { cluster, range } => Self::Range { cluster, range },
+            Command::Inspect { cluster, droplet } => Self::Inspect { cluster, droplet },
+            Command::Configure { cluster, setup } => Self::Configure { cluster, setup },
+            Command::ReportConfiguration { cluster, problem } => Self::ReportConfiguration { cluster, problem },
+            Command::Demo(command) => Self::Demo(command),
+        }
+    }
+}
+
+impl Command {
+    /// Describes a command of the interface. One that came later becomes the report that it is not available.
+    pub(crate) fn describing(command: New) -> Self {
+        match command {
+            New::Refresh { cluster } => Self::Refresh { cluster },
+            New::Auto { cluster, on } => Self::Auto { cluster, on },
+            New::Run { cluster, operation } => {
+                let problem = format!("{} is not available here. Nothing was changed", operation.kind().name);
+                let run = Operation::describing(operation).map(|operation| Self::Run { cluster, operation });
+                run.unwrap_or(Self::ReportConfiguration { cluster, problem })
+            }
+            New::Focus { cluster } => Self::Focus { cluster },
+            New::Show { droplets, groups } => Self::Show { droplets, groups },
+            New::Range { cluster, range } => Self::Range { cluster, range },
+            New::Inspect { cluster, droplet } => Self::Inspect { cluster, droplet },
+            New::Configure { cluster, setup } => Self::Configure { cluster, setup },
+            New::ReportConfiguration { cluster, problem } => Self::ReportConfiguration { cluster, problem },
+            New::Demo(command) => Self::Demo(command),
+        }
+    }
+}
+
+/// A running worker. It ends when this is dropped.
+pub struct Handle {
+    pub state: watch::Receiver<Arc<AppState>>,
+    pub commands: mpsc::Sender<Command>,
+    worker: program::Handle,
+}
+
+impl Handle {
+    /// Ends the worker, and waits at most `longest` for a running operation to release its lock.
+    pub async fn stop(&self, longest: Duration) {
+        self.worker.stop(longest).await;
+    }
+}
+
+/// Starts the worker on the current runtime.
+pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
+    let worker = program::start(cloud, setup);
+    let (commands, received) = mpsc::channel(worker.commands.max_capacity());
+    tokio::spawn(convert(received, worker.commands.clone(), New::from));
+    Handle { state: worker.state.clone(), commands, worker }
+}
+
+/// Passes commands on until either side has ended.
+pub(crate) async fn convert<A, B>(mut from: mpsc::Receiver<A>, to: mpsc::Sender<B>, convert: fn(A) -> B) {
+    let pass = async {
+        while let Some(command) = from.recv().await
+            && to.send(convert(command)).await.is_ok()
+        {}
+    };
+    tokio::select! {
+        biased;
+        () = pass => {}
+        () = to.closed() => {}
+    }
+}

@@ -1,0 +1,30 @@
+//! What the interface does outside of the screen.
+
+use super::{LiveRequest, LogRequest};
+use crate::control::worker::Command;
+use crate::model::cluster::Droplet;
+
+/// Something that the event loop does.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Task {
+    /// Sends a command to the worker.
+    Send(Command),
+    /// Copies a text to the terminal's clipboard.
+    Copy(String),
+    /// Writes a text to a new file with this name.
+    Save {
+        name: String,
+        text: String,
+    },
+    /// Opens an SSH session.
+    Ssh(Box<Droplet>),
+    /// Reads these logs from now on, or none.
+    ReadLogs(Option<LogRequest>),
+    /// Reads these live samples from now on, or none.
+    ReadLive(Option<LiveRequest>),
+    /// Ends the pauses after failed logins.
+    RetryLogins,
+    Redraw,
+    Suspend,
+    Quit,
+}
