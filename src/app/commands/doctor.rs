@@ -25,7 +25,7 @@ use crate::control::next::Goal;
 use crate::control::scaling::{OperationState, expired_tags};
 use crate::control::worker::Evaluation;
 use crate::io::cloud::{CloudErrorKind, DynCloud};
-use crate::io::hook::{is_executable, program_name};
+use crate::io::hook::{Hooks, is_executable, program_name};
 use crate::model::cluster::{Observation, plural};
 use crate::model::findings::Level;
 use crate::model::policy::Refusal;
@@ -133,7 +133,7 @@ async fn run_requested_checks(
     }
     if let Some(base) = observation.base_member().filter(|_| args.ssh) {
         console.progress("Logging in …");
-        let hooks = session.client.hooks().of_cluster(&spec.name);
+        let hooks = session.hooks.of_cluster(&spec.name);
         found.extend(check_by_login(&session.config.ssh, &base.droplet, &hooks, session.policy().fast_path).await);
     }
     Ok(found)
@@ -154,7 +154,7 @@ async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
             Err(_) => {}
         }
     }
-    let is_local = client.hooks().of_cluster(&cluster.spec.name).remote_drain.is_none();
+    let is_local = session.hooks.of_cluster(&cluster.spec.name).remote_drain.is_none();
     let drain = &cluster.spec.clone.drain;
     let program = Program {
         missing_scopes,

@@ -30,6 +30,7 @@ use crate::control::observe::{ClusterObserver, MetricSelection};
 use crate::control::recording::{LastWords, RecordedEvent, RecordedPeriod};
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, DynCloud};
+use crate::io::hook::Processes;
 use crate::model::cluster::{DropletId, ReleaseRecord, ScalingRecord, format_duration, plural};
 use crate::model::findings::Level;
 use crate::model::release::PastRelease;
@@ -236,7 +237,8 @@ async fn read_cloud(
     let tags = if droplets.is_err() { tags? } else { or_nothing(tags, "no scalings of other machines", console) };
     let mut releases = Ok(Vec::new());
     if tags.iter().any(|tag| ReleaseRecord::parse(&spec.clone_prefix, &tag.name).is_some()) {
-        let mut observer = ClusterObserver::new(client, Arc::clone(spec), MetricSelection::default());
+        let mut observer =
+            ClusterObserver::new(client, Arc::new(Processes), Arc::clone(spec), MetricSelection::default());
         releases = in_time(observer.read()).await.map(|observation| PastRelease::all(&observation));
     }
     Ok(CloudHistory {

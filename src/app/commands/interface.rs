@@ -23,6 +23,7 @@ use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags,
 use crate::control::recording::{Recorder, record_state};
 use crate::control::worker::{self, AccountSetup, ClusterSetup, Command, Handle, Setup};
 use crate::io::cloud::digitalocean::Client;
+use crate::io::hook::{Hooks, Processes};
 use crate::io::ssh::ConfiguredHooks;
 use crate::model::cluster::Group;
 use crate::tui::{self, Colors, Options, Theme, ThemeError, TuiError};
@@ -88,7 +89,7 @@ fn watch_account(
     };
     let options = with_config(&account.config, options(global, Some(&account.config), environment, console)?);
     let command_flags = ClusterFlags::with_cluster(global, None).to_string();
-    let handle = start(&runtime, Arc::clone(&account.client), setup);
+    let handle = start(&runtime, Arc::clone(&account.client), Arc::new(Processes), setup);
     repeat_warnings(&handle, &account.config, global, environment);
     show(runtime, &handle, watch::channel(Options { cluster, first_page, command_flags, ..options }).1, None)
 }
@@ -122,7 +123,7 @@ fn show_clusters(
     let (options, shown) =
         watch::channel(Options { cluster: config.selected(), shows_clusters, first_page, command_flags, ..options });
     let runtime = runtime()?;
-    let handle = start(&runtime, Arc::clone(&session.client), setup);
+    let handle = start(&runtime, Arc::clone(&session.client), session.last_words.clone(), setup);
     repeat_warnings(&handle, config, global, environment);
     let flags = Flags { any_cluster: true, ..global.flags.clone() };
     let source = (flags, environment.clone(), Arc::clone(&session.hooks));
@@ -262,9 +263,9 @@ pub fn runtime() -> Result<Runtime, Failure> {
 }
 
 /// Starts the worker on its runtime.
-pub fn start(runtime: &Runtime, cloud: Arc<Client>, setup: Setup) -> Handle {
+pub fn start(runtime: &Runtime, cloud: Arc<Client>, hooks: Arc<dyn Hooks>, setup: Setup) -> Handle {
     let _context = runtime.enter();
-    worker::start(cloud, setup)
+    worker::start(cloud, hooks, setup)
 }
 
 /// Runs the interface until the user quits, and ends the worker.

@@ -1,14 +1,12 @@
 //! Finds what a command is about: the configured cluster, or a droplet, a group or all of the account.
 
-use std::sync::Arc;
-
 use super::console::Console;
 use super::exit::{Exit, Failure};
 use super::options::Global;
 use super::session::Session;
 use super::subject::{Subject, Unconfigured, WatchedGroup};
 use crate::config::Environment;
-use crate::control::observe::{ClusterObserver, Gap, MetricSelection};
+use crate::control::observe::{Gap, MetricSelection};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{Droplet, Group, GroupId, LogSource, Resources, short_list};
 use crate::util::sort::Sort;
@@ -108,8 +106,7 @@ async fn find_beside_clusters(
     for (_, cluster) in
         config.clusters.iter().enumerate().filter(|(index, _)| config.chosen.is_none_or(|it| it == *index))
     {
-        let mut observer =
-            ClusterObserver::new(session.client.clone(), Arc::clone(&cluster.spec), MetricSelection::default());
+        let mut observer = session.observer_of(&cluster.spec, MetricSelection::default());
         members.extend(observer.read().await?.members.into_iter().map(|member| (member.droplet, &cluster.spec.logs)));
     }
     let found = choose_droplet(members.iter().map(|(droplet, _)| droplet), name)?.map(|droplet| droplet.id);

@@ -37,9 +37,9 @@ pub struct Session {
     pub client: Arc<Client>,
     /// The client for changes. The observers and controllers of this session show them.
     pub cloud: Arc<ConsistentCloud>,
-    /// The programs that the client runs. A changed configuration has to be passed on to them.
+    /// The configured commands. A changed configuration has to be passed on to them.
     pub hooks: Arc<ConfiguredHooks>,
-    /// Reads the last words of failed clones.
+    /// What controllers run: those commands, and the reading of the final logs of failed clones.
     pub last_words: Arc<LastWordsHooks>,
     /// It is on wherever the journal is.
     pub recorder: Option<Arc<Recorder>>,
@@ -77,7 +77,6 @@ impl Session {
         let recorder = |folder| Arc::new(Recorder::new(folder, &config.api_url.to_string(), &author.run, limits));
         let recorder = folder.as_deref().map(recorder);
         let last_words = Arc::new(LastWordsHooks::new(Arc::clone(&hooks), recorder.clone()));
-        let client = Arc::new(client.with_hooks(last_words.clone()));
         let journal_writer = folder.map(|folder| Arc::new(JournalWriter::new(&folder, author)));
         let command_flags = ClusterFlags::new(global, &config);
         let dry_run = global.dry_run;
@@ -113,15 +112,18 @@ impl Session {
 
     /// Returns an observer of the selected cluster that reads no metrics.
     pub fn observer(&self) -> ClusterObserver {
-        ClusterObserver::new(self.client.clone(), Arc::clone(self.spec()), MetricSelection::default())
-            .with_writes_of(Arc::clone(&self.cloud))
+        self.observer_of(self.spec(), MetricSelection::default()).with_writes_of(Arc::clone(&self.cloud))
+    }
+
+    pub fn observer_of(&self, spec: &Arc<ClusterSpec>, selection: MetricSelection) -> ClusterObserver {
+        ClusterObserver::new(self.client.clone(), self.last_words.clone(), Arc::clone(spec), selection)
     }
 
     /// Reads the selected cluster with what tells sick droplets from others.
     pub async fn observe_symptoms(&self) -> Result<Observation, Failure> {
         let selection =
             MetricSelection { essential: vec![Metric::Cpu], shown: vec![Metric::Memory], ..MetricSelection::default() };
-        Ok(ClusterObserver::new(self.client.clone(), Arc::clone(self.spec()), selection).observe().await?)
+        Ok(self.observer_of(self.spec(), selection).observe().await?)
     }
 
     /// Returns a controller for the selected cluster.
@@ -129,10 +131,17 @@ impl Session {
         let (spec, policy) = (Arc::clone(self.spec()), Arc::clone(self.policy()));
         let metrics = SCALE_GO_METRICS.map(|(metric, _)| metric);
         let has_forecast = policy.forecast != ForecastMode::Off;
-        let controller =
-            ClusterController::new(self.client.clone(), spec, policy, &metrics, Duration::ZERO, random_nonces())
-                .with_writes_of(Arc::clone(&self.cloud))
-                .with_journal(self.journal_writer());
+        let controller = ClusterController::new(
+            self.client.clone(),
+            self.last_words.clone(),
+            spec,
+            policy,
+            &metrics,
+            Duration::ZERO,
+            random_nonces(),
+        )
+        .with_writes_of(Arc::clone(&self.cloud))
+        .with_journal(self.journal_writer());
         match self.request_cache.clone().filter(|_| has_forecast) {
             Some(cache) => controller.with_requests(cache.load(), Arc::new(move |requests| cache.save(requests))),
             None => controller,

@@ -26,7 +26,8 @@ impl<C: Cloud> Controller<C> {
         range: Duration,
         nonces: Nonces,
     ) -> Self {
-        Self(ClusterController::new(cloud, spec, policy, shown, range, nonces), PhantomData)
+        let hooks = cloud.hooks();
+        Self(ClusterController::new(cloud, hooks, spec, policy, shown, range, nonces), PhantomData)
     }
 
     /// Records operations and decisions.

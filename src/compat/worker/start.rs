@@ -106,7 +106,8 @@ impl Handle {
 
 /// Starts the worker on the current runtime.
 pub fn start<C: Cloud>(cloud: Arc<C>, setup: Setup) -> Handle {
-    let worker = program::start(cloud, setup);
+    let hooks = cloud.hooks();
+    let worker = program::start(cloud, hooks, setup);
     let (commands, received) = mpsc::channel(worker.commands.max_capacity());
     tokio::spawn(convert(received, worker.commands.clone(), New::from));
     Handle { state: worker.state.clone(), commands, worker }

@@ -58,6 +58,7 @@ use trial::TrialReader;
 pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
 
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
+use crate::io::hook::Hooks;
 use crate::model::cluster::{ClusterSpec, DropletId, Metric, Observation, Series};
 
 /// Requests for metrics that run in parallel. With fewer, the first refresh of a cluster would take many round trips.
@@ -80,6 +81,7 @@ pub struct MetricSelection {
 /// Reads one cluster repeatedly.
 pub(crate) struct ClusterObserver {
     cloud: Arc<ConsistentCloud>,
+    pub hooks: Arc<dyn Hooks>,
     spec: Arc<ClusterSpec>,
     selection: MetricSelection,
     names: NameCache,
@@ -106,9 +108,15 @@ pub(crate) struct ClusterObserver {
 }
 
 impl ClusterObserver {
-    pub fn new(cloud: Arc<dyn DynCloud>, spec: Arc<ClusterSpec>, selection: MetricSelection) -> Self {
+    pub fn new(
+        cloud: Arc<dyn DynCloud>,
+        hooks: Arc<dyn Hooks>,
+        spec: Arc<ClusterSpec>,
+        selection: MetricSelection,
+    ) -> Self {
         Self {
             cloud: Arc::new(ConsistentCloud::new(cloud, &spec.timing)),
+            hooks,
             spec,
             schedule: FetchSchedule::default(),
             samples: Samples::default(),
@@ -136,6 +144,7 @@ impl ClusterObserver {
     pub fn fork(&self) -> Self {
         Self {
             cloud: Arc::clone(&self.cloud),
+            hooks: Arc::clone(&self.hooks),
             spec: Arc::clone(&self.spec),
             schedule: FetchSchedule::default(),
             samples: Samples::default(),

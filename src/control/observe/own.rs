@@ -8,7 +8,7 @@ use futures::future;
 use jiff::Timestamp;
 
 use super::{ClusterObserver, schedule};
-use crate::io::cloud::{DynCloud, Window};
+use crate::io::cloud::Window;
 use crate::io::sources::{self, SampleSource, SourceError, SourceValue};
 use crate::model::cluster::{
     Estimate, LoadSample, Metric, MetricOrigin, Observation, Problem, Reading, Sample, elapsed,
@@ -37,7 +37,7 @@ impl ClusterObserver {
     /// Reads these metrics, too.
     pub(crate) fn with_own_metrics(self, origins: &BTreeMap<Metric, MetricOrigin>) -> Self {
         let reader = |(metric, origin): (&Metric, _)| {
-            let source = sources::open(*metric, origin, self.cloud.hooks());
+            let source = sources::open(*metric, origin, Arc::clone(&self.hooks));
             OwnReader { metric: *metric, source, last: None, known_range: Duration::ZERO, gap_until: None }
         };
         Self { own: origins.iter().map(reader).collect(), ..self }

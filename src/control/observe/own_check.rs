@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::ClusterObserver;
 use super::health::Checked;
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::{DynCloud, ServerClock};
 use crate::io::hook::{CloneCall, Contact, HookError, Hooks};
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Health, Member, Observation, Problem, elapsed};
 
@@ -89,11 +89,18 @@ impl OwnChecks {
     }
 
     /// Starts the check of a droplet, unless it is still running.
-    fn start(&mut self, cloud: &dyn DynCloud, spec: &ClusterSpec, droplet: &Droplet, on_fault: OnFault) {
+    fn start(
+        &mut self,
+        hooks: Arc<dyn Hooks>,
+        clock: ServerClock,
+        spec: &ClusterSpec,
+        droplet: &Droplet,
+        on_fault: OnFault,
+    ) {
         if !self.running.insert(droplet.id) {
             return;
         }
-        let (hooks, clock, places) = (cloud.hooks(), cloud.clock().clone(), Arc::clone(&self.places));
+        let places = Arc::clone(&self.places);
         let (call, droplet) = (CloneCall::check(&*hooks, spec, droplet), droplet.id);
         let mut contact = self.contacts.get(&droplet).copied().unwrap_or_default();
         self.tasks.spawn(async move {
@@ -151,7 +158,7 @@ impl ClusterObserver {
         let checked: Vec<&Member> = observation.members.iter().filter(is_checked).collect();
         let earlier = self.own_checks.take_results();
         self.record_checks(earlier);
-        let is_remote = self.cloud.hooks().of_cluster(&self.spec.name).remote_check.is_some();
+        let is_remote = self.hooks.of_cluster(&self.spec.name).remote_check.is_some();
         for Member { droplet, replaces, .. } in &checked {
             let on_fault = if is_remote && replaces.is_some() { self.own_checks.on_fault } else { OnFault::Report };
             let is_due = |last: &Checked| {
@@ -159,7 +166,8 @@ impl ClusterObserver {
                     || (on_fault == OnFault::Wait && last.health == Health::Unhealthy)
             };
             if self.health.get(&droplet.id).is_none_or(is_due) {
-                self.own_checks.start(&*self.cloud, &self.spec, droplet, on_fault);
+                let (hooks, clock) = (Arc::clone(&self.hooks), self.cloud.clock().clone());
+                self.own_checks.start(hooks, clock, &self.spec, droplet, on_fault);
             }
         }
         let results = self.own_checks.wait_for_results().await;

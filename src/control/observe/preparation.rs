@@ -1,7 +1,6 @@
 //! Compares this machine's `clone.prepare` with what the base droplet says about it.
 
 use super::ClusterObserver;
-use crate::io::cloud::DynCloud;
 use crate::model::cluster::{Observation, Problem, preparation_tag};
 
 impl ClusterObserver {
@@ -9,8 +8,7 @@ impl ClusterObserver {
     /// if it were there, so that its plans are true. Until a preparation has been measured, that tag has the timeout.
     pub(super) fn compare_preparation(&mut self, observation: &mut Observation) {
         self.missing_preparation_tag = None;
-        match (self.cloud.hooks().of_cluster(&self.spec.name).prepare, observation.preparation_tag(&self.spec).cloned())
-        {
+        match (self.hooks.of_cluster(&self.spec.name).prepare, observation.preparation_tag(&self.spec).cloned()) {
             (None, Some(tag)) => observation.problems.push(Problem::UnknownTag { tag }),
             (Some(preparation), None) => {
                 let base = observation.members.iter_mut().find(|member| Some(member.droplet.id) == observation.base);

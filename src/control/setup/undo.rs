@@ -9,6 +9,7 @@ use futures::future;
 use crate::control::observe::{ClusterObserver, MetricSelection};
 use crate::control::scaling::{Lease, Nonces, Stop};
 use crate::io::cloud::{CloudError, CloudErrorKind, ConsistentCloud, DynCloud, TagSummary};
+use crate::io::hook::Hooks;
 use crate::model::cluster::{
     ClusterSpec, Database, Firewall, LoadBalancer, Observation, Presence, Role, Tag, TagValue, elapsed,
     format_duration, format_time_left, plural,
@@ -65,6 +66,8 @@ pub struct TagRemoval {
     /// In the order of their removal.
     pub removed: Vec<String>,
     pub kept: Vec<(String, KeptBecause)>,
+    /// Without them, the tag of `clone.prepare` would be unknown.
+    hooks: Arc<dyn Hooks>,
 }
 
 /// What else in the account can depend on a tag.
@@ -79,12 +82,13 @@ impl TagRemoval {
     /// Reads the cluster and lists its tags. `has_twin` says that another configured cluster has the same prefix.
     pub async fn plan(
         cloud: Arc<dyn DynCloud>,
+        hooks: Arc<dyn Hooks>,
         spec: &Arc<ClusterSpec>,
         keeps_clones: bool,
         has_twin: bool,
         databases: &[Database],
     ) -> Result<Self, UndoError> {
-        let observation = observer(&cloud, spec).read().await?;
+        let observation = observer(&cloud, &hooks, spec).read().await?;
         if let Some(lock) = observation.lock() {
             return Err(Refusal::in_flight(lock, observation.at).into());
         }
@@ -117,7 +121,7 @@ impl TagRemoval {
                 None => removed.push(tag.name),
             }
         }
-        Ok(Self { observation, removed, kept })
+        Ok(Self { observation, removed, kept, hooks })
     }
 
     /// Removes the tags under the lock. Otherwise a clone that is being created could lose the tag that makes it ours.
@@ -145,7 +149,7 @@ impl TagRemoval {
         if let Some(lease) = lease {
             lease.acquire().await?;
         }
-        let current = observer(cloud.client(), spec).with_writes_of(Arc::clone(cloud)).read().await?;
+        let current = observer(cloud.client(), &self.hooks, spec).with_writes_of(Arc::clone(cloud)).read().await?;
         check(&current, spec, true)?;
         let state = |seen: &Observation| {
             (seen.members.iter().map(|it| it.droplet.id).collect::<BTreeSet<_>>(), seen.release.clone())
@@ -175,8 +179,8 @@ impl From<Stop> for UndoError {
     }
 }
 
-fn observer(cloud: &Arc<dyn DynCloud>, spec: &Arc<ClusterSpec>) -> ClusterObserver {
-    ClusterObserver::new(Arc::clone(cloud), Arc::clone(spec), MetricSelection::default())
+fn observer(cloud: &Arc<dyn DynCloud>, hooks: &Arc<dyn Hooks>, spec: &Arc<ClusterSpec>) -> ClusterObserver {
+    ClusterObserver::new(Arc::clone(cloud), Arc::clone(hooks), Arc::clone(spec), MetricSelection::default())
 }
 
 fn check(observation: &Observation, spec: &ClusterSpec, keeps_clones: bool) -> Result<(), UndoError> {

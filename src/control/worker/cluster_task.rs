@@ -107,9 +107,8 @@ impl<'a> ClusterTask<'a> {
             (Arc::clone(&shared.cloud), Arc::clone(&shared.nonces), shared.journal_writer.clone());
         mark_crashed(&mut state, cloud.clock().now());
         snapshot::forget_release(&mut state, cloud.clock().now());
-        let range = state.history.range;
-        let controller =
-            ClusterController::new(cloud, Arc::clone(&state.spec), Arc::clone(&inbox.policy), &[], range, nonces);
+        let (spec, policy, range) = (Arc::clone(&state.spec), Arc::clone(&inbox.policy), state.history.range);
+        let controller = ClusterController::new(cloud, Arc::clone(&shared.hooks), spec, policy, &[], range, nonces);
         let controller = controller.with_journal(journal_writer).with_upgrade(shared.refusal.is_none());
         let controller = Box::new(controller.with_checks_beside_refresh());
         let (sender, progress) = mpsc::unbounded_channel();

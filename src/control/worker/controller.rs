@@ -15,6 +15,7 @@ use crate::control::next::{Goal, Situation};
 use crate::control::observe::{ClusterObserver, MetricSelection, Samples};
 use crate::control::scaling::{Nonces, delete_each_tag, expired_tags, has_recent_unused_tags, unused_tags};
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
+use crate::io::hook::Hooks;
 use crate::model::cluster::{ClusterSpec, LiveLoad, Metric, Observation, Series, parse_releasing};
 use crate::model::findings::{Finding, findings, other_limits};
 use crate::model::policy::{Decision, ForecastMode, Policy, ScalingAction, ScalingMode, decide};
@@ -66,6 +67,7 @@ impl ClusterController {
     /// Returns a controller that also reads the metrics in `shown`. `range` is the period that the history covers.
     pub fn new(
         cloud: Arc<dyn DynCloud>,
+        hooks: Arc<dyn Hooks>,
         spec: Arc<ClusterSpec>,
         policy: Arc<Policy>,
         shown: &[Metric],
@@ -80,7 +82,7 @@ impl ClusterController {
             health_range,
             has_forecast: policy.forecast != ForecastMode::Off,
         };
-        let observer = ClusterObserver::new(Arc::clone(&cloud), Arc::clone(&spec), selection)
+        let observer = ClusterObserver::new(Arc::clone(&cloud), hooks, Arc::clone(&spec), selection)
             .with_own_metrics(&policy.own_metrics);
         let journal = Journal::new(&spec.name, cloud.clock().clone(), None);
         let mut controller = Self {

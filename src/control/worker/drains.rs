@@ -63,9 +63,10 @@ impl ClusterController {
         for clone in clones {
             let (cloud, spec, droplet) =
                 (Arc::clone(self.observer.cloud()), Arc::clone(&self.spec), clone.droplet.clone());
+            let hooks = Arc::clone(&self.observer.hooks);
             // After an error of the API, the next refresh asks again.
             let ask = async move {
-                let answer = ask_if_idle(&*cloud, &spec, &droplet).await.unwrap_or(DrainAnswer::Busy);
+                let answer = ask_if_idle(&*cloud, &*hooks, &spec, &droplet).await.unwrap_or(DrainAnswer::Busy);
                 (droplet, answer)
             };
             running.entry(clone.droplet.id).or_insert_with(|| tasks.spawn(ask));

@@ -15,7 +15,8 @@ use super::cluster_task::{ClusterTask, Inbox};
 use super::{AccountSetup, AccountState, AppState, ClusterState, Command, DemoCommand, EventKind, event};
 use crate::control::journal::JournalWriter;
 use crate::control::scaling::{Nonces, OperationKind};
-use crate::io::cloud::DynCloud;
+use crate::io::cloud::{Cloud, DynCloud};
+use crate::io::hook::Hooks;
 use crate::io::live::LiveSource;
 use crate::model::cluster::ClusterSpec;
 use crate::model::policy::{Policy, Refusal};
@@ -104,6 +105,7 @@ impl Handle {
 /// The resources that all tasks share.
 pub(super) struct Shared {
     pub cloud: Arc<dyn DynCloud>,
+    pub hooks: Arc<dyn Hooks>,
     pub state: watch::Sender<Arc<AppState>>,
     pub nonces: Nonces,
     pub journal_writer: Option<Arc<JournalWriter>>,
@@ -130,7 +132,11 @@ impl Shared {
 }
 
 /// Starts the worker on the current runtime.
-pub fn start(cloud: Arc<dyn DynCloud>, setup: Setup) -> Handle {
+pub fn start(cloud: Arc<impl Cloud>, hooks: Arc<dyn Hooks>, setup: Setup) -> Handle {
+    spawn_tasks(cloud, hooks, setup)
+}
+
+fn spawn_tasks(cloud: Arc<dyn DynCloud>, hooks: Arc<dyn Hooks>, setup: Setup) -> Handle {
     let (commands, received) = mpsc::channel(MAX_WAITING_COMMANDS);
     let stopped = CancellationToken::new();
     let stop = stopped.clone().drop_guard();
@@ -155,7 +161,8 @@ pub fn start(cloud: Arc<dyn DynCloud>, setup: Setup) -> Handle {
         sender
     });
     let Setup { nonces, journal_writer, live, .. } = setup;
-    let shared = Shared { cloud, state: publisher, nonces, journal_writer, live, refusal, stopped: stopped.clone() };
+    let shared =
+        Shared { cloud, hooks, state: publisher, nonces, journal_writer, live, refusal, stopped: stopped.clone() };
     let shared = Arc::new(shared);
     let start_task = |index: usize| {
         // Unlimited, because a confirmed command must not be lost.

@@ -11,7 +11,6 @@ use super::{
     Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer, RebootMethod, RecentRequests,
     Result, ServerClock, TagSummary, Usage, Window,
 };
-use crate::io::hook::Hooks;
 use crate::model::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId,
     LoadBalancerSeries, Pool, PoolEvent, Size,
@@ -26,7 +25,6 @@ macro_rules! requests {
 
             fn with_log(&self, recent: &RecentRequests) -> Arc<dyn DynCloud>;
             fn load_balancer_created_at(&self, id: &LoadBalancerId) -> Option<Timestamp>;
-            fn hooks(&self) -> Arc<dyn Hooks>;
             fn clock(&self) -> &ServerClock;
             fn usage(&self) -> Usage;
         }
@@ -42,10 +40,6 @@ macro_rules! requests {
 
             fn load_balancer_created_at(&self, id: &LoadBalancerId) -> Option<Timestamp> {
                 Cloud::load_balancer_created_at(self, id)
-            }
-
-            fn hooks(&self) -> Arc<dyn Hooks> {
-                Cloud::hooks(self)
             }
 
             fn clock(&self) -> &ServerClock {

@@ -210,7 +210,7 @@ pub trait Cloud: Send + Sync + 'static {
         window: Window,
     ) -> impl Future<Output = Result<Vec<LabelledSeries>>> + Send;
 
-    /// Returns what runs the user's programs for the droplets of this account.
+    /// Returns what runs the user's commands, for the types of `compat`, which have no parameter for that.
     #[doc(hidden)]
     fn hooks(&self) -> Arc<dyn Hooks> {
         Arc::new(Processes)

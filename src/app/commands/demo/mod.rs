@@ -19,6 +19,7 @@ use crate::config::{self, Environment};
 use crate::control::worker::{AccountSetup, ClusterSetup, DemoCommand, Setup};
 use crate::io::cloud::SystemClock;
 use crate::io::cloud::digitalocean::{ApiUrl, Client, ClientOptions};
+use crate::io::hook::Processes;
 use crate::model::cluster::{ClusterSpec, DropletId, Image, Timing};
 use crate::simulator::{self, Flaw, Scenario, SharedWorld, World, http};
 use crate::tui::{DemoVersions, Options};
@@ -81,7 +82,7 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
         Some(_) => interface::with_config(&config::load_ignoring_hooks(&global.flags, environment)?, options),
         None => options,
     };
-    let handle = interface::start(&runtime, Arc::new(client), setup);
+    let handle = interface::start(&runtime, Arc::new(client), Arc::new(Processes), setup);
     interface::show(
         runtime,
         &handle,

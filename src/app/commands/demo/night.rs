@@ -79,8 +79,8 @@ pub fn adjust(policy: &mut Policy) {
 
 async fn serve(world: &SharedWorld, cluster: ClusterSetup, recorder: Arc<Recorder>, end: Timestamp) {
     let hooks = Arc::new(NightHooks { world: world.clone(), recorder: Arc::clone(&recorder) });
-    let cloud = SimulatedCloud::new(world.clone(), Arc::clone(world.clock())).with_hooks(hooks.clone());
-    let handle = worker::start(Arc::new(cloud), Setup::new(vec![cluster], random_nonces()));
+    let cloud = SimulatedCloud::new(world.clone(), Arc::clone(world.clock()));
+    let handle = worker::start(Arc::new(cloud), hooks.clone(), Setup::new(vec![cluster], random_nonces()));
     tokio::spawn(record_state(Arc::clone(&recorder), handle.state.clone()));
     record_live(
         Arc::clone(&recorder),

@@ -33,7 +33,9 @@ pub async fn undo(args: &InitArgs, session: &Session, console: Console) -> Resul
         session.config.clusters.iter().filter(|other| other.spec.clone_prefix == spec.clone_prefix).count() > 1;
     let databases = session.client.databases().await?;
     let known = databases.as_deref().unwrap_or_default();
-    let removal = TagRemoval::plan(session.client.clone(), spec, args.keep_clones, has_twin, known).await?;
+    let removal =
+        TagRemoval::plan(session.client.clone(), session.hooks.clone(), spec, args.keep_clones, has_twin, known)
+            .await?;
     if databases.is_none() && removal.removed.iter().any(|tag| spec.is_named_by_tag(tag)) {
         console.warn(
             "the token lacks the scope database:read. Check that no managed database trusts a tag that is removed",

@@ -7,7 +7,6 @@ use tokio::time::{Instant, sleep};
 use super::first_login::{NotReady, pause_or_give_up, supervise, wait_until_ready};
 use crate::control::scaling::result::Stop;
 use crate::control::scaling::run::DropletWork;
-use crate::io::cloud::DynCloud;
 use crate::io::hook::{CloneCall, Contact, HookError};
 use crate::model::cluster::{Droplet, FailureClass, format_duration};
 
@@ -25,7 +24,7 @@ pub enum IfUnrunnable {
 /// cloud-init is late. Returns a remark on that.
 pub async fn wait_for_check(work: &DropletWork<'_>, droplet: &Droplet) -> Result<Option<String>, Stop> {
     let spec = &work.run.spec;
-    if work.run.cloud.hooks().of_cluster(&spec.name).remote_check.is_none() {
+    if work.run.hooks.of_cluster(&spec.name).remote_check.is_none() {
         return Ok(None);
     }
     let wait = async {
@@ -55,12 +54,12 @@ async fn repeat(
     program: &str,
     if_unrunnable: IfUnrunnable,
 ) -> Result<(), Stop> {
-    let (spec, hooks, mut contact) = (&work.run.spec, work.run.cloud.hooks(), Contact::default());
+    let (spec, hooks, mut contact) = (&work.run.spec, &*work.run.hooks, Contact::default());
     let deadline = Instant::now() + spec.timing.health;
     work.note(format!("running {program}"));
     loop {
         work.check_lock().await?;
-        let call = hooks.run_for(CloneCall::check(&*hooks, spec, droplet));
+        let call = hooks.run_for(CloneCall::check(hooks, spec, droplet));
         match contact.attempt(async { call.await.result }).await {
             Ok(()) => return Ok(()),
             Err(HookError::CannotRun(_)) if if_unrunnable == IfUnrunnable::Pass => return Ok(()),

@@ -30,7 +30,7 @@ pub enum NotReady {
 /// Waits until a login works and cloud-init has finished. Each gets at least `limit`. Other errors are left to the hook, which names
 /// them better: an image may lack cloud-init, it fails for mere warnings, and an older dispatcher does not allow the wait.
 pub async fn wait_until_ready(work: &DropletWork<'_>, droplet: &Droplet, limit: Duration) -> Result<(), NotReady> {
-    let (hooks, longest) = (work.run.cloud.hooks(), limit.max(work.run.spec.timing.boot));
+    let (hooks, longest) = (&*work.run.hooks, limit.max(work.run.spec.timing.boot));
     let (mut contact, mut deadline) = (Contact::default(), None::<Instant>);
     work.note("waiting for SSH and cloud-init");
     loop {

@@ -159,11 +159,12 @@ pub enum DrainAnswer {
 /// again.
 pub async fn ask_if_idle(
     cloud: &dyn DynCloud,
+    hooks: &dyn Hooks,
     spec: &ClusterSpec,
     droplet: &Droplet,
 ) -> Result<DrainAnswer, CloudError> {
     // Powering it off is how a person gives its jobs up.
-    let answer = if droplet.is_off() { Ok(()) } else { drain_despite_one_fault(&*cloud.hooks(), spec, droplet).await };
+    let answer = if droplet.is_off() { Ok(()) } else { drain_despite_one_fault(hooks, spec, droplet).await };
     let had_failed = droplet.has_tag(DRAIN_FAILED_TAG);
     match answer {
         Ok(()) => report_idle(cloud, spec, droplet).await,

@@ -22,7 +22,7 @@ pub fn has_failed(member: &Member, observation: &Observation, spec: &ClusterSpec
 }
 
 pub async fn keep(work: &DropletWork<'_>, droplet: &Droplet) {
-    let (hooks, spec) = (work.run.cloud.hooks(), &work.run.spec);
+    let (hooks, spec) = (&*work.run.hooks, &work.run.spec);
     if hooks.of_cluster(&spec.name).records {
         work.note("reading its last log lines");
         let seen = work.run.reader.lock().await.last.as_ref().map(|(_, seen)| (seen.account_id.clone(), seen.base));

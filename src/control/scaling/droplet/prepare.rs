@@ -88,12 +88,7 @@ impl Preparing<'_> {
 
     async fn run_once(&self) -> HookEnd {
         self.work.note(format!("preparing it with {}", self.preparation.command.name()));
-        self.work
-            .run
-            .cloud
-            .hooks()
-            .run_for(CloneCall::prepare(self.preparation, self.droplet, &self.addition.nonce))
-            .await
+        self.work.run.hooks.run_for(CloneCall::prepare(self.preparation, self.droplet, &self.addition.nonce)).await
     }
 
     /// A worker has a tag for as long as a run may start it. That is of no use if the droplet cannot be asked.
@@ -127,7 +122,7 @@ impl Preparing<'_> {
 
     /// Asks the droplet whether an earlier run goes on. Returns `None` if its dispatcher does not know the question.
     async fn is_running(&self) -> Result<Option<bool>, Stop> {
-        let (hooks, mut contact) = (self.work.run.cloud.hooks(), Contact::default());
+        let (hooks, mut contact) = (&self.work.run.hooks, Contact::default());
         loop {
             match contact.attempt(hooks.is_running(self.droplet, &self.addition.nonce)).await {
                 Ok(is_running) => return Ok(Some(is_running)),
@@ -169,7 +164,7 @@ fn explain(end: &HookEnd, preparation: &Preparation) -> Option<String> {
 impl Run {
     /// Returns `clone.prepare`, if this machine has the setting.
     pub fn preparation(&self) -> Option<Preparation> {
-        self.cloud.hooks().of_cluster(&self.spec.name).prepare
+        self.hooks.of_cluster(&self.spec.name).prepare
     }
 
     /// Stores how long the preparation has taken, for the plans and forecasts of all machines. A similar time is not replaced.

@@ -23,6 +23,7 @@ use super::result::{DropletResult, Stop};
 use super::{CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions};
 use crate::control::observe::ClusterObserver;
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
+use crate::io::hook::Hooks;
 use crate::model::cluster::{
     ClusterSpec, Droplet, DropletId, FailureClass, LabelledSeries, Marker, Member, Nonce, Observation, OperationTag,
     RecordedReason, ScalingRecord,
@@ -55,6 +56,7 @@ pub struct Reader {
 /// A running operation.
 pub struct Run {
     pub cloud: Arc<ConsistentCloud>,
+    pub hooks: Arc<dyn Hooks>,
     pub spec: Arc<ClusterSpec>,
     /// The configured policy.
     pub policy: Arc<Policy>,

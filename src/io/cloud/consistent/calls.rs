@@ -1,7 +1,6 @@
 //! The calls of [`Cloud`]: what each write makes true, and which reads have to show it.
 
 use std::slice::from_ref;
-use std::sync::Arc;
 
 use jiff::Timestamp;
 
@@ -11,7 +10,6 @@ use crate::io::cloud::{
     Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer, RebootMethod, RecentRequests,
     Result, ServerClock, TagSummary, Usage, Window,
 };
-use crate::io::hook::Hooks;
 use crate::model::cluster::{
     Droplet, DropletId, DropletSeries, DropletStatus, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
     LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
@@ -224,10 +222,6 @@ impl Cloud for ConsistentCloud {
         window: Window,
     ) -> Result<Vec<LabelledSeries>> {
         self.cloud.load_balancer_series(id, series, window).await
-    }
-
-    fn hooks(&self) -> Arc<dyn Hooks> {
-        self.cloud.hooks()
     }
 
     fn clock(&self) -> &ServerClock {

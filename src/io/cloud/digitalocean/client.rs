@@ -18,7 +18,6 @@ use crate::io::cloud::{
     Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, DropletListing, NewDroplet, NewLoadBalancer,
     RebootMethod, RecentRequests, Result, ServerClock, SshKey, TagSummary, Usage, Window,
 };
-use crate::io::hook::{Hooks, Processes};
 use crate::model::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Health, Image, InvoiceItem, LabelledSeries, LoadBalancer,
     LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
@@ -36,18 +35,12 @@ pub struct Client {
     pub(super) connection: Connection,
     /// The creation times of the load balancers that were read.
     balancer_times: Arc<Mutex<BTreeMap<LoadBalancerId, Timestamp>>>,
-    hooks: Arc<dyn Hooks>,
 }
 
 impl Client {
     /// Creates a client without sending a request. Fails if the token has invalid characters.
     pub fn new(options: ClientOptions) -> Result<Self> {
-        Ok(Self { connection: Connection::new(options)?, balancer_times: Arc::default(), hooks: Arc::new(Processes) })
-    }
-
-    /// Returns a client for the same account, for whose droplets these programs run.
-    pub(crate) fn with_hooks(&self, hooks: Arc<dyn Hooks>) -> Self {
-        Self { hooks, ..self.clone() }
+        Ok(Self { connection: Connection::new(options)?, balancer_times: Arc::default() })
     }
 
     /// Returns the droplet actions among the account's last 200 actions. Deleted droplets are included. Needs the scope
@@ -176,10 +169,6 @@ impl fmt::Debug for Client {
 }
 
 impl Cloud for Client {
-    fn hooks(&self) -> Arc<dyn Hooks> {
-        Arc::clone(&self.hooks)
-    }
-
     fn with_log(&self, recent: &RecentRequests) -> Self {
         Self { connection: self.connection.clone().recording_to(recent), ..self.clone() }
     }
