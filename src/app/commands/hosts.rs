@@ -184,7 +184,7 @@ async fn choose_in_group<'a>(observation: &'a Observation, watched: &WatchedGrou
 
 /// A detached clone is outside its load balancer. It has also lost the cluster's tag, if the load balancer selects by that.
 fn has_all_clones(group: &GroupId, resources: &Resources) -> bool {
-    let GroupId::Tag(tag) = group else { return false };
+    let GroupId::Tag(tag) = group else { return group.is_droplet() };
     let is_missing = |droplet: &Droplet| {
         let is_clone = droplet.tags.iter().any(|own| owning_cluster(own) == Some(tag));
         is_clone && !droplet.has_tag(tag) && !Stage::of_operation(droplet).is_some_and(Stage::is_going)

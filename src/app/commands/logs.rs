@@ -69,7 +69,7 @@ pub async fn run(args: &LogsArgs, subject: Subject<'_>, is_dry_run: bool, consol
         observation = subject.observe_symptoms().await?;
     }
     let mut choice = DropletChoice::new(&args.on, &observation, subject).inspect_err(|_| console.note(REMOVED))?;
-    let is_one_droplet = matches!(subject, Subject::Group(watched) if watched.group.id.droplet().is_some());
+    let is_one_droplet = matches!(subject, Subject::Group(watched) if watched.group.id.is_droplet());
     if args.command.is_some() && !is_one_droplet {
         choice = choice.without_guests(&observation, console);
     }

@@ -86,7 +86,7 @@ async fn find_in_account(
         Sought::Droplet(name) | Sought::DropletOrGroup(name) => {
             let members = chosen.iter().flat_map(|group| &group.members);
             match choose_droplet(members.filter_map(|id| listing.resources.droplets.get(id)), name)? {
-                Some(droplet) => listing.resources.group(&GroupId::of_droplet(droplet.id)),
+                Some(droplet) => listing.resources.group(&GroupId::Droplet(droplet.id)),
                 None => listing.find(name, wanted)?,
             }
         }
@@ -113,7 +113,7 @@ async fn find_beside_clusters(
     if let Some((droplet, logs)) = members.into_iter().find(|(droplet, _)| Some(droplet.id) == found) {
         let (id, at) = (droplet.id, session.client.clock().now());
         let resources = Resources { at, droplets: [(id, droplet)].into(), ..Resources::default() };
-        let group = resources.group(&GroupId::of_droplet(id));
+        let group = resources.group(&GroupId::Droplet(id));
         return Ok(
             WatchedGroup::new(account, group, AccountListing { resources, gaps: Vec::new() }, console).with_logs(logs)
         );
@@ -169,7 +169,7 @@ impl AccountListing {
 
     fn droplet_named(&self, name: &str) -> Result<Option<Group>, Failure> {
         let droplet = choose_droplet(self.resources.droplets.values(), name)?;
-        Ok(droplet.map(|droplet| self.resources.group(&GroupId::of_droplet(droplet.id))))
+        Ok(droplet.map(|droplet| self.resources.group(&GroupId::Droplet(droplet.id))))
     }
 
     fn group_named(&self, name: &str) -> Result<Option<Group>, Failure> {

@@ -97,7 +97,7 @@ struct KnownAccount {
 impl WatchedGroup {
     pub fn new(account: Unconfigured, group: Group, listing: AccountListing, console: Console) -> Self {
         let (AccountListing { resources, gaps }, timing) = (listing, Timing::default());
-        let may_lack_droplets = group.id.droplet().is_none() && gaps.iter().any(Gap::hides_droplets);
+        let may_lack_droplets = !group.id.is_droplet() && gaps.iter().any(Gap::hides_droplets);
         let (spec, policy) = (ClusterSpec::watched(&group.name, timing.clone()), Policy::watched(&group, &timing));
         let metrics = WatchedMetrics::new(timing);
         let known =
@@ -143,8 +143,7 @@ impl WatchedGroup {
         if let Some(metrics) = metrics {
             let mut interest = Interest::default();
             let shares_droplets = |other: &Group| other.members.iter().any(|id| group.members.contains(id));
-            let around =
-                if self.is_account() || group.id.droplet().is_some() { resources.groups() } else { Vec::new() };
+            let around = if self.is_account() || group.id.is_droplet() { resources.groups() } else { Vec::new() };
             for group in around.iter().filter(|other| shares_droplets(other)).chain([&group]) {
                 interest.add_balancer(group, metrics);
             }

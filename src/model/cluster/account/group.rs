@@ -40,6 +40,8 @@ pub enum GroupId {
     Others,
     /// The nodes of all managed Kubernetes clusters.
     Kubernetes,
+    /// One droplet that a command has named.
+    Droplet(DropletId),
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -138,9 +140,8 @@ impl Resources {
     fn build(&self, id: GroupId, listed: &BTreeSet<DropletId>) -> Group {
         let balancer = self.balancers.iter().find(|it| matches!(&id, GroupId::LoadBalancer(id) if *id == it.id));
         let pool = self.pools.iter().find(|it| matches!(&id, GroupId::Pool(id) if *id == it.id));
-        let only = id.droplet();
         let is_member = |droplet: &&Droplet| match &id {
-            _ if only.is_some() => only == Some(droplet.id),
+            GroupId::Droplet(id) => *id == droplet.id,
             GroupId::Account => true,
             GroupId::LoadBalancer(_) => balancer.is_some_and(|balancer| is_behind(droplet, balancer)),
             GroupId::Pool(_) => pool.is_some_and(|pool| pool.members.contains_key(&droplet.id)),
@@ -150,7 +151,7 @@ impl Resources {
         let mut droplets: Vec<&Droplet> = self.droplets.values().filter(is_member).collect();
         droplets.stable_sort_by_key(|droplet| (droplet.created_at, droplet.id));
         let name = match &id {
-            _ if only.is_some() => droplets.first().map_or("deleted", |droplet| &droplet.name),
+            GroupId::Droplet(_) => droplets.first().map_or("deleted", |droplet| &droplet.name),
             GroupId::Account => "account",
             GroupId::LoadBalancer(id) => balancer.map_or(&id.0, |balancer| &balancer.name),
             GroupId::Pool(id) => pool.map_or(id, |pool| &pool.name),
@@ -226,14 +227,8 @@ fn is_behind(droplet: &Droplet, balancer: &LoadBalancer) -> bool {
 }
 
 impl GroupId {
-    /// Returns the group of one droplet. This type is released and gets no new variant, and no tag contains `#`.
-    pub(crate) fn of_droplet(id: DropletId) -> Self {
-        Self::Tag(format!("#{id}"))
-    }
-
-    pub(crate) fn droplet(&self) -> Option<DropletId> {
-        let Self::Tag(tag) = self else { return None };
-        tag.strip_prefix('#')?.parse().ok().map(DropletId)
+    pub(crate) fn is_droplet(&self) -> bool {
+        matches!(self, Self::Droplet(_))
     }
 
     fn rank(&self) -> u8 {
@@ -241,7 +236,7 @@ impl GroupId {
             Self::Account => 0,
             Self::LoadBalancer(_) => 1,
             Self::Pool(_) => 2,
-            Self::Tag(_) => 3,
+            Self::Tag(_) | Self::Droplet(_) => 3,
             Self::Others => 4,
             Self::Kubernetes => 5,
         }
@@ -253,7 +248,7 @@ impl Group {
     pub fn describe(&self) -> String {
         let kind = match &self.id {
             _ if self.balancer.as_ref().is_some_and(LoadBalancer::is_global) => Some("global load balancer".to_owned()),
-            id if id.droplet().is_some() => Some("droplet".to_owned()),
+            GroupId::Droplet(_) => Some("droplet".to_owned()),
             GroupId::LoadBalancer(_) => Some("load balancer".to_owned()),
             GroupId::Tag(_) => Some("tag".to_owned()),
             GroupId::Others => Some("no load balancer, pool or tag".to_owned()),
