@@ -28,6 +28,7 @@ pub struct Operator<'a> {
     pub created: watch::Sender<Option<(DropletId, String)>>,
     /// The cluster as it was last known.
     observation: Option<Arc<Observation>>,
+    prints_phases: bool,
     session: &'a Session,
     console: Console,
 }
@@ -36,7 +37,12 @@ impl<'a> Operator<'a> {
     /// From now on, signals interrupt operations instead of ending the program.
     pub fn new(controller: ClusterController, session: &'a Session, console: Console) -> Result<Self, Failure> {
         let (signals, created) = (Signals::listen()?, watch::Sender::new(None));
-        Ok(Self { controller, signals, created, observation: None, session, console })
+        Ok(Self { controller, signals, created, observation: None, prints_phases: true, session, console })
+    }
+
+    /// For an operation that has only one step.
+    pub fn without_progress(self) -> Self {
+        Self { prints_phases: false, ..self }
     }
 
     /// Runs a confirmed operation, and waits for what outlasts it. Expired tags and unfinished operations come first.
@@ -157,8 +163,12 @@ impl<'a> Operator<'a> {
 
     fn reporter(&self) -> Reporter {
         let (print, created) = (reporter(self.console), self.created.clone());
+        let prints_phases = self.prints_phases;
         Arc::new(move |state| {
-            print(state);
+            // A note says why it waits.
+            if prints_phases || state.current().is_some_and(|phase| phase.note.is_some()) {
+                print(state);
+            }
             let clone = state.clones.iter().find_map(|clone| Some((clone.droplet?, clone.name.clone()?)));
             created.send_if_modified(|created| {
                 let is_new = created.is_none() && state.kind == OperationKind::UP && clone.is_some();

@@ -6,6 +6,8 @@ use clap::Args;
 use serde_json::json;
 
 use super::find::note_meaning;
+use super::operator::Operator;
+use super::scale::{CONFIRMED, exit_code, outcome};
 use super::text;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
@@ -13,9 +15,9 @@ use crate::app::program::json::planned;
 use crate::app::program::options::duration_within;
 use crate::app::program::session::Session;
 use crate::config::{TimeUse, When};
-use crate::control::scaling::{delete_each_tag, replaced_pause_tags};
+use crate::control::scaling::{Change, Operation};
 use crate::io::cloud::{ApiRequest, DynCloud};
-use crate::model::cluster::{DropletId, Pause, elapsed, format_duration};
+use crate::model::cluster::{Observation, Pause, elapsed, format_duration};
 use crate::model::policy::Refusal;
 
 #[derive(Debug, Clone, Args)]
@@ -37,19 +39,11 @@ pub fn parse_pause_time(text: &str) -> Result<When, String> {
 pub async fn pause(PauseArgs { time }: &PauseArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     note_meaning(time, console);
     let observation = session.observer().read().await?;
-    let base = observation.require_base(session.spec()).map_err(Refusal::from)?.droplet.id;
     let (now, schedule) = (session.client.clock().now(), &session.policy().schedule);
     let until =
         time.resolve(now, &schedule.time_zone).filter(|until| *until > now && elapsed(now, *until) <= Pause::LONGEST);
     let pause =
         Pause { until: until.ok_or_else(|| Failure::new(Exit::Usage, "the pause must end within the next 30 days"))? };
-    let tag = pause.tag(&session.spec().clone_prefix);
-    let previous = replaced_pause_tags(Some(pause), &observation, &session.spec().clone_prefix);
-    if show_dry_run(session, console, &previous, Some((&tag, base)))? {
-        return Ok(Exit::Done);
-    }
-    session.cloud.add_tag(&tag, base).await?;
-    delete_each_tag(&*session.cloud, &previous).await?;
     let name = &session.spec().name;
     let time = match time.duration() {
         Some(time) => format!("for {}", format_duration(time)),
@@ -60,39 +54,54 @@ pub async fn pause(PauseArgs { time }: &PauseArgs, session: &Session, console: C
     if observation.lock().is_some() {
         message += ". The operation that is running now will finish";
     }
-    report(&message, console)
+    run(Some(pause), &message, observation, session, console).await
 }
 
 pub async fn resume(session: &Session, console: Console) -> Result<Exit, Failure> {
     let observation = session.observer().read().await?;
-    let tags = replaced_pause_tags(None, &observation, &session.spec().clone_prefix);
-    if show_dry_run(session, console, &tags, None)? {
-        return Ok(Exit::Done);
-    }
-    delete_each_tag(&*session.cloud, &tags).await?;
     let name = &session.spec().name;
     let message = match observation.pause() {
         Some(_) => format!("Autoscaling of {name} is no longer paused"),
         None => format!("Autoscaling of {name} was not paused"),
     };
-    report(&message, console)
+    run(None, &message, observation, session, console).await
+}
+
+/// Runs the same operation as the interface, and prints `message` if it succeeds.
+async fn run(
+    pause: Option<Pause>,
+    message: &str,
+    observation: Observation,
+    session: &Session,
+    console: Console,
+) -> Result<Exit, Failure> {
+    let plan = Change::Pause(pause).plan(&observation, session.spec(), session.policy(), CONFIRMED)?;
+    if show_dry_run(plan.requests.clone(), session, console)? {
+        return Ok(Exit::Done);
+    } else if plan.requests.is_empty() {
+        return report(message, console);
+    }
+    let mut operator = Operator::new(session.controller(), session, console)?.without_progress();
+    let state = operator.run(Operation::requested(plan.change), &observation.into()).await?;
+    let exit = match exit_code(&state) {
+        Exit::Done => return report(message, console),
+        // The result of an operation is only a text.
+        Exit::Failed if !operator.signals.was_received && session.client.lacks_tag_scopes().await => Exit::Unauthorized,
+        exit => exit,
+    };
+    Err(Failure::new(exit, outcome(&state)))
 }
 
 /// In a dry run, shows the requests and returns true. Otherwise the changes have to be made.
 pub(super) fn show_dry_run(
+    requests: impl IntoIterator<Item = ApiRequest>,
     session: &Session,
     console: Console,
-    removed: &[String],
-    added: Option<(&str, DropletId)>,
 ) -> Result<bool, Failure> {
     if !session.dry_run {
         return if session.config.read_only { Err(Refusal::ReadOnly.into()) } else { Ok(false) };
     }
-    let mut requests = Vec::new();
-    if let Some((tag, base)) = added {
-        requests.extend(ApiRequest::add_tag(tag, base));
-    }
-    requests.extend(removed.iter().map(|tag| ApiRequest::delete_tag(tag)));
+    let requests: Vec<ApiRequest> = requests.into_iter().collect();
     let text = || text::requests(&requests, console.style);
     console.show(|| planned(&json!({ "requests": requests })), text)?;
     Ok(true)

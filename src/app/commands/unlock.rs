@@ -11,6 +11,7 @@ use crate::app::program::session::Session;
 use crate::config::Environment;
 use crate::control::journal::{self, Record};
 use crate::control::scaling::{LOCK_USABLE_FOR, delete_each_tag};
+use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{Lock, Observation, elapsed, format_duration, format_time_left};
 use crate::model::policy::Refusal;
 
@@ -34,7 +35,7 @@ pub async fn run(
         return report(&format!("{name} is not locked"), console);
     };
     let tags: Vec<String> = observation.locks.iter().map(|lock| lock.tag(&session.spec().clone_prefix)).collect();
-    if show_dry_run(session, console, &tags, None)? {
+    if show_dry_run(tags.iter().map(|tag| ApiRequest::delete_tag(tag)), session, console)? {
         return Ok(Exit::Done);
     }
     let text = format!("{name} is locked by {}", describe(lock, &observation, environment));

@@ -17,8 +17,9 @@ pub fn allows_next(recovery: &OperationState) -> bool {
 }
 
 pub(super) fn next(operation: &Operation, situation: Situation<'_>, attempts: &Attempts) -> Next {
-    // Other limits and another version are the way out of a recovery that keeps failing.
-    let is_way_out = [OperationKind::LIMIT, OperationKind::DEPLOY].contains(&operation.kind());
+    // Other limits, a pause and another version are the way out of a recovery that keeps failing.
+    let is_way_out =
+        [OperationKind::LIMIT, OperationKind::DEPLOY].contains(&operation.kind()) || operation.kind().is_of_pause();
     let comes_first = attempts.operations.is_empty() && !is_way_out && !operation.kind().is_recovery();
     let recovery = recover_first(situation.observation).filter(|_| comes_first);
     recovery.unwrap_or_else(|| Next::Do(operation.clone().into()))

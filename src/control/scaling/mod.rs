@@ -25,7 +25,6 @@ pub use housekeeping::{expired_tags, has_recent_unused_tags, unused_tags};
 pub use operation::{Operation, OperationKind};
 pub(crate) use operations::deploy::SNAPSHOT_TIME;
 pub(crate) use operations::first_tags;
-pub(crate) use operations::pause::replaced_pause_tags;
 pub use operations::{
     Change, RollingTask, Selection, change_to_count, has_unfinished, new_droplet, removal_requests, unfinished_clones,
 };

@@ -52,6 +52,17 @@ fn every_command_takes_times_in_words_and_says_how_it_read_one_with_two_meanings
 }
 
 #[test]
+fn a_pause_from_the_command_line_is_in_the_history() {
+    let (api, home) = (Api::new(1, 0.25), tempfile::tempdir().unwrap());
+    let run = |arguments: &[&str]| super::program(home.path(), &api.url, arguments).output().unwrap();
+    for arguments in [&["pause", "2h"][..], &["resume"], &["resume"]] {
+        assert_eq!(run(arguments).status.code(), Some(0));
+    }
+    let history = String::from_utf8(run(&["history", "-o", "text"]).stdout).unwrap();
+    assert_eq!([" pause ", " resume "].map(|kind| history.matches(kind).count()), [1, 1], "{history}");
+}
+
+#[test]
 fn a_pause_stops_autoscaling_but_not_manual_commands_until_it_ends() {
     let cloud = Api::new(1, 0.9);
     let (code, document, err) = quick(&cloud, &["pause", "2h"]);

@@ -32,6 +32,15 @@ fn a_missing_scope_is_exit_code_4_and_named() {
 }
 
 #[test]
+fn a_pause_with_a_token_that_only_reads_is_exit_code_4() {
+    let mut scenario = scenario(1, 0.25);
+    let scopes = dropscale::doctor::SCOPES.split_whitespace().filter(|scope| scope.ends_with(":read"));
+    scenario.account.scopes = Some(scopes.map(str::to_owned).collect());
+    let (code, document, _) = run(&Api::of(&scenario).url, &["pause", "1h"]);
+    assert!(code == 4 && document["error"].as_str().unwrap().contains("lacks the scope"), "{code} {document}");
+}
+
+#[test]
 fn an_answer_that_is_not_from_the_api_is_one_message_and_exit_code_1() {
     let api = Api::new(1, 0.25);
     api.world.with(|world| world.inject(|_| ApiFault::InvalidResponse));

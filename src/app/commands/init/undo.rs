@@ -14,6 +14,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::OutputFormat;
 use crate::app::program::session::{Session, random_nonces};
 use crate::control::setup::{SNAPSHOT_MONTHLY_PER_GB, TagRemoval, UndoError};
+use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{ClusterSpec, Observation, plural};
 
 impl From<UndoError> for Failure {
@@ -53,7 +54,7 @@ pub async fn undo(args: &InitArgs, session: &Session, console: Console) -> Resul
         console.print(&lines.iter().fold(String::new(), |text, line| text + &safe(line, console.style) + "\n"))?;
     }
     if !removed.is_empty() {
-        if show_dry_run(session, console, removed, None)? {
+        if show_dry_run(removed.iter().map(|tag| ApiRequest::delete_tag(tag)), session, console)? {
             return Ok(Exit::Done);
         }
         confirm(args.yes, &format!("Remove {}?", plural(removed.len(), "tag")), console)?;

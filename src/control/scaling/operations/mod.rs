@@ -6,7 +6,7 @@ pub(super) mod deploy;
 mod detach;
 mod down;
 mod limit;
-pub(super) mod pause;
+mod pause;
 mod power_on;
 mod reboot;
 mod recover;

@@ -3,7 +3,7 @@
 use crate::control::scaling::plan::PlanContext;
 use crate::control::scaling::result::{Done, DropletResult, Stop};
 use crate::control::scaling::run::Run;
-use crate::control::scaling::{Change, OperationKind, Phase, Plan};
+use crate::control::scaling::{Change, OperationKind, Phase, Plan, PlannedDroplet, PlannedDroplets};
 use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{Observation, Pause};
 use crate::model::policy::{Refusal, ScalingAction};
@@ -34,7 +34,7 @@ impl OperationKind {
 }
 
 /// Returns the tags that this pause replaces, including expired and lost ones.
-pub fn replaced_pause_tags(pause: Option<Pause>, observation: &Observation, prefix: &str) -> Vec<String> {
+fn replaced_pause_tags(pause: Option<Pause>, observation: &Observation, prefix: &str) -> Vec<String> {
     let all = observation.pauses.iter().chain(&observation.lost.pauses).map(|other| other.tag(prefix));
     all.filter(|tag| pause.is_none_or(|pause| pause.tag(prefix) != *tag)).collect()
 }
@@ -42,7 +42,8 @@ pub fn replaced_pause_tags(pause: Option<Pause>, observation: &Observation, pref
 /// Plans to start this pause, or to end the one that applies.
 pub fn plan(pause: Option<Pause>, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
-    let base = observation.require_base(spec)?;
+    // The tags of a pause outlive a deleted base droplet.
+    let base = pause.map(|_| observation.require_base(spec)).transpose()?.or(observation.base_member());
     let text = match pause {
         Some(pause) => {
             let until = policy.schedule.format(pause.until);
@@ -51,10 +52,15 @@ pub fn plan(pause: Option<Pause>, context: &PlanContext<'_>) -> Result<Plan, Ref
         None if observation.pause().is_none() => format!("Autoscaling of cluster {} is not paused.", spec.name),
         None => format!("Machines on which autoscaling is on scale cluster {} again.", spec.name),
     };
-    let new = pause.iter().flat_map(|pause| ApiRequest::add_tag(&pause.tag(&spec.clone_prefix), base.droplet.id));
+    let new = pause
+        .zip(base)
+        .into_iter()
+        .flat_map(|(pause, base)| ApiRequest::add_tag(&pause.tag(&spec.clone_prefix), base.droplet.id));
     let old = replaced_pause_tags(pause, observation, &spec.clone_prefix);
     let requests = new.chain(old.iter().map(|tag| ApiRequest::delete_tag(tag))).collect();
-    Ok(Plan { requests, ..context.plan_one(Change::Pause(pause), base, text, Vec::new()) })
+    let droplets = PlannedDroplets::Existing { clones: base.into_iter().map(PlannedDroplet::new).collect() };
+    let (change, count_after) = (Change::Pause(pause), context.count_staying());
+    Ok(Plan { change, text, droplets, count_after, warnings: Vec::new(), requests, limit: None })
 }
 
 impl Run {
@@ -63,8 +69,8 @@ impl Run {
         let (work, prefix) = (self.start(), &self.spec.clone_prefix);
         work.enter(Phase::Cleanup);
         let observation = work.read_cluster().await?;
-        let base = observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id;
         if let Some(pause) = pause {
+            let base = observation.require_base(&self.spec).map_err(Refusal::from)?.droplet.id;
             work.tag(&pause.tag(prefix), base).await?;
         }
         for old in replaced_pause_tags(pause, &observation, prefix) {

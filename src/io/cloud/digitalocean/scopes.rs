@@ -59,6 +59,12 @@ impl Client {
     }
 
     /// Sends requests and returns the scopes of those that are refused for lack of it. All other errors are expected.
+    /// Like [`Self::missing_write_scopes`], only for tags.
+    pub(crate) async fn lacks_tag_scopes(&self) -> bool {
+        let requests = [ApiRequest::tag_droplet(NO_TAG, NO_DROPLET), ApiRequest::delete_tag(NO_TAG)];
+        !self.refused_scopes(requests).await.is_empty()
+    }
+
     async fn refused_scopes(&self, requests: impl IntoIterator<Item = ApiRequest>) -> Vec<&'static str> {
         let requests: Vec<ApiRequest> = requests.into_iter().collect();
         let results = future::join_all(requests.iter().map(|request| self.connection.execute(request))).await;
