@@ -1,26 +1,29 @@
 //! `hosts`: lists the droplets that a deploy has to reach, for other tools. A list that may be incomplete is an error.
 
 use std::collections::BTreeMap;
+use std::mem::discriminant;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use clap::{Args, ValueEnum};
 use serde_json::{Map, Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
-use crate::app::program::console::{Console, pretty};
+use crate::app::program::console::{Console, pretty, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::lookup::Sought;
+use crate::app::program::session::Session;
 use crate::app::program::subject::{Subject, WatchedGroup};
+use crate::control::next::{Attempts, Goal, Next, Situation, awaited_clones, next};
+use crate::control::worker::{Driver, Halt};
 use crate::io::ssh::{Routes, Ssh, SshError};
 use crate::model::cluster::{
-    Droplet, Group, GroupId, Manager, Member, Observation, OperationTag, Problem, Resources, Role, Stage, Tag,
-    TagValue, is_unknown_tag, owning_cluster, short_list,
+    Droplet, Group, GroupId, Manager, Member, Observation, Problem, Resources, Role, Stage, Tag, TagValue,
+    is_unknown_tag, owning_cluster, short_list,
 };
 use crate::model::policy::Refusal;
 use crate::util::text::escape;
-
-/// Whoever waits for a clone that DigitalOcean has created continues with it within this many refreshes, even if reads are late.
-const REFRESHES_TO_CONTINUE: u32 = 4;
 
 #[derive(Debug, Clone, Args)]
 pub struct HostsArgs {
@@ -80,52 +83,50 @@ pub async fn run(args: &HostsArgs, subject: Subject<'_>, console: Console) -> Re
     Ok(Exit::Done)
 }
 
-/// Reads the droplets, and waits while anything works on them. A lock ends at the latest when it expires, and a creation after an hour.
-async fn read(waits: bool, subject: Subject<'_>, console: Console) -> Result<Observation, Failure> {
-    let timing = &subject.spec().timing;
-    let (mut said, mut busy_at) = (None, Instant::now());
-    let mut say = |topic: String, text: String| {
-        if said.replace(topic.clone()) != Some(topic) {
-            console.note(&text);
-        }
+/// Reads the droplets. With `waits`, it waits while anything works on them.
+async fn read(waits: bool, subject: Subject<'_>, console: Console) -> Result<Arc<Observation>, Failure> {
+    let observation = match subject {
+        Subject::Cluster(session) if waits => wait_for_cluster(session, console).await?,
+        Subject::Cluster(_) => subject.read(false).await?.into(),
+        Subject::Group(_) => read_group(waits, subject, console).await?.into(),
     };
-    loop {
-        let mut observation = subject.read(false).await?;
-        if let Subject::Group(_) = subject {
-            recognize_clusters(&mut observation);
-        }
-        let lock = observation.lock().map(|lock| (lock, Refusal::in_flight(lock, observation.at)));
-        let awaited = awaited_clones(&observation);
-        let names = short_list(&awaited, |member| escape(&member.droplet.name));
-        match lock {
-            Some((_, running)) if !waits => {
-                console.warn(&format!("{running}. Pass --wait to wait for it"));
-                return Ok(observation);
-            }
-            Some((lock, running)) => {
-                say(lock.nonce.to_string(), format!("Waiting, because {running}"));
-                busy_at = Instant::now();
-            }
-            None if waits && awaited.iter().any(|member| member.is_being_created(observation.at)) => {
-                say(format!("creation of {names}"), format!("Waiting, because DigitalOcean is still creating {names}"));
-                busy_at = Instant::now();
-            }
-            None if waits && !awaited.is_empty() && busy_at.elapsed() < timing.poll * REFRESHES_TO_CONTINUE => {
-                say(format!("addition of {names}"), format!("Waiting for an operation to continue with {names}"));
-            }
-            None => return Ok(observation),
-        }
-        sleep(observation.refresh_interval(timing.step_poll * 2)).await;
+    if let Some(lock) = observation.lock() {
+        console.warn(&format!("{}. Pass --wait to wait for it", Refusal::in_flight(lock, observation.at)));
     }
+    Ok(observation)
 }
 
-/// Returns the new clones with which an operation is expected to continue. One holds no lock during a slow creation.
-fn awaited_clones(observation: &Observation) -> Vec<&Member> {
-    let is_autoscaling = observation.scaled_by().is_some() && observation.pause().is_none();
-    let was_handed_over =
-        |member: &Member| member.droplet.tags.iter().any(|tag| OperationTag::parse_adding(tag).is_some());
-    let new = observation.members.iter().filter(|member| member.is_pending() && !member.is_draining());
-    new.filter(|member| is_autoscaling || was_handed_over(member)).collect()
+async fn wait_for_cluster(session: &Session, console: Console) -> Result<Arc<Observation>, Failure> {
+    let (first, mut controller) = (Arc::new(session.observer().read().await?), session.controller());
+    let say = |text: &str| console.note(&safe(text, console.style));
+    let driver = Driver::new(&mut controller, &say, Arc::new(|_| {}), CancellationToken::new());
+    let mut driver = driver.knowing(Some(Arc::clone(&first)));
+    driver.pursue(&Goal::Idle).await.0.map_err(|error| match error {
+        Halt::Unauthorized(error) => error.into(),
+        Halt::GaveUp(why) => Failure::new(Exit::Failed, format!("giving up: {why}")),
+        _ => Failure::new(Exit::Failed, "stopped"),
+    })?;
+    Ok(driver.observation.unwrap_or(first))
+}
+
+/// A group has no controller, which the driver needs. It waits for the same goal.
+async fn read_group(waits: bool, subject: Subject<'_>, console: Console) -> Result<Observation, Failure> {
+    let (spec, mut attempts, mut last) = (subject.spec(), Attempts::default(), None);
+    loop {
+        let mut observation = subject.read(false).await?;
+        recognize_clusters(&mut observation);
+        let situation = Situation { observation: &observation, spec, policy: subject.policy() };
+        let answer = next(&Goal::Idle, situation, &attempts);
+        let Next::Wait(delay) = &answer else { return Ok(observation) };
+        if !waits {
+            return Ok(observation);
+        } else if last.replace(discriminant(delay)) != Some(discriminant(delay)) {
+            console.note(&safe(&answer.describe(situation), console.style));
+        }
+        let interval = observation.refresh_interval(spec.timing.step_poll * 2);
+        attempts.record_wait(&answer, interval);
+        sleep(interval).await;
+    }
 }
 
 /// Without a configuration, only the tags tell which droplets are clones, and whether an operation runs.

@@ -45,6 +45,8 @@ pub(crate) enum Delay {
     Autoscaling(Refusal),
     /// DigitalOcean is creating these clones.
     Creation(Vec<DropletId>),
+    /// DigitalOcean has created these clones, and another machine is expected to continue with them.
+    Continuation(Vec<DropletId>),
     /// One answer of the drain command for each of these workers.
     DrainCommand(Vec<DropletId>),
     /// A result of `clone.check` for each of these workers.
@@ -114,6 +116,7 @@ impl Next {
             Self::Do(NextOperation { operation, .. }) => operation.kind().activity.to_owned(),
             Self::Wait(Delay::Lock(refusal) | Delay::Autoscaling(refusal)) => format!("Waiting: {refusal}"),
             Self::Wait(Delay::Creation(ids)) => format!("Waiting for DigitalOcean to create {}", names(ids)),
+            Self::Wait(Delay::Continuation(ids)) => format!("Waiting for an operation to continue with {}", names(ids)),
             Self::Wait(Delay::DrainCommand(ids)) => format!("Waiting for `clone.drain` on {}", names(ids)),
             Self::Wait(Delay::HealthChecks(ids)) => format!("Waiting for `clone.check` on {}", names(ids)),
             Self::Wait(Delay::Jobs(ids)) => format!("Waiting for the jobs on {}", names(ids)),

@@ -1,19 +1,22 @@
 //! What comes next for a [`Goal`]: [`next`] answers with do, wait, blocked or done. The driver of the commands and the loop of the service
 //! act on that answer, and dry runs, `status` and notifications show it. This module does no I/O and has no clock.
 //!
-//! `autoscale`, `finish`, `request` and `release` have the goals, and `answer` the answers with their words.
+//! `autoscale`, `finish`, `idle`, `request` and `release` have the goals, and `answer` the answers with their words.
 
 mod answer;
 mod autoscale;
 mod finish;
+mod idle;
 mod release;
 mod request;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(crate) use answer::{Delay, Next, NextOperation, Obstacle};
 pub(crate) use autoscale::{decided_change, due_operation, outlook, plan_dry_run, release_operation};
 pub(crate) use finish::clones_to_drain;
+pub(crate) use idle::awaited_clones;
 use jiff::Timestamp;
 pub use request::allows_next;
 
@@ -41,6 +44,8 @@ pub(crate) enum Goal {
     Deploy(Deployment),
     /// The end of this release, or of any that is running.
     Release(Option<Deployment>),
+    /// A moment at which no operation works on the cluster. This goal never runs one.
+    Idle,
 }
 
 /// What is known about a cluster.
@@ -58,11 +63,19 @@ pub(crate) struct Attempts {
     pub operations: Vec<OperationState>,
     /// Whether the drain commands have had their time to answer.
     pub has_asked_workers: bool,
+    /// How long it has waited for another machine since that last did anything.
+    pub quiet_for: Duration,
 }
 
 impl Attempts {
     /// For those who do not wait for the drain commands.
-    pub const WHILE_DRAINING: Self = Self { operations: Vec::new(), has_asked_workers: true };
+    pub const WHILE_DRAINING: Self =
+        Self { operations: Vec::new(), has_asked_workers: true, quiet_for: Duration::ZERO };
+
+    pub fn record_wait(&mut self, answer: &Next, time: Duration) {
+        let is_quiet = matches!(answer, Next::Wait(Delay::Continuation(_)));
+        self.quiet_for = if is_quiet { self.quiet_for + time } else { Duration::ZERO };
+    }
 }
 
 /// Returns what comes next for a goal.
@@ -76,6 +89,7 @@ pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -
         Goal::Roll(task) => request::roll(task, situation),
         Goal::Deploy(deployment) => release::start(deployment, situation),
         Goal::Release(deployment) => release::next(deployment.as_ref(), situation),
+        Goal::Idle => idle::next(situation, attempts),
     }
 }
 
@@ -94,7 +108,7 @@ impl Goal {
             Self::Roll(_) if is_done => !operation.kind().is_recovery(),
             Self::Roll(_) => !state.was_refused_at_start(),
             Self::Deploy(_) => !is_refused,
-            Self::Repair | Self::Discard(..) | Self::Release(_) => false,
+            Self::Repair | Self::Discard(..) | Self::Release(_) | Self::Idle => false,
         }
     }
 
@@ -112,7 +126,7 @@ impl Goal {
         match self {
             Self::Autoscale(_) => situation.policy.mode != ScalingMode::Advise && !attempts.has_asked_workers,
             Self::Finish(_) | Self::Discard(..) | Self::Release(_) => true,
-            Self::Request(_) | Self::Repair | Self::Roll(_) | Self::Deploy(_) => false,
+            Self::Request(_) | Self::Repair | Self::Roll(_) | Self::Deploy(_) | Self::Idle => false,
         }
     }
 }

@@ -128,7 +128,9 @@ impl<'a> Driver<'a> {
                         operation.into()
                     }
                     _ => {
-                        self.wait(answer, situation).await?;
+                        let since = Instant::now();
+                        self.wait(answer.clone(), situation).await?;
+                        self.attempts.record_wait(&answer, since.elapsed());
                         continue;
                     }
                 };
@@ -150,7 +152,7 @@ impl<'a> Driver<'a> {
             match goal {
                 Goal::Deploy(_) => controller.read_for_release().await,
                 Goal::Autoscale(_) | Goal::Roll(_) | Goal::Release(_) => controller.observer.read_with_health().await,
-                Goal::Request(_) | Goal::Finish(_) | Goal::Repair | Goal::Discard(..) => {
+                Goal::Request(_) | Goal::Finish(_) | Goal::Repair | Goal::Discard(..) | Goal::Idle => {
                     controller.observer.read().await
                 }
             }
@@ -264,6 +266,9 @@ impl<'a> Driver<'a> {
                         return self.sleep(timing.step_poll).await;
                     }
                     Delay::Jobs(_) => return self.sleep(timing.poll / 3).await,
+                    Delay::Continuation(_) => {
+                        return self.sleep(observation.refresh_interval(timing.step_poll * 2)).await;
+                    }
                     Delay::Autoscaling(_) | Delay::Creation(_) | Delay::HealthChecks(_) | Delay::Release(_) => {}
                 }
             }
@@ -342,6 +347,7 @@ fn is_progress(delay: &Delay, observation: &Observation) -> bool {
         }
         Delay::Release(Waiting::Pause(_) | Waiting::Doubt(_) | Waiting::Jobs(_))
         | Delay::Creation(_)
+        | Delay::Continuation(_)
         | Delay::DrainCommand(_)
         | Delay::Jobs(_) => true,
     }

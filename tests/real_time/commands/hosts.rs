@@ -83,7 +83,7 @@ fn it_waits_for_a_clone_that_is_being_added() {
     let mut command = program(home.path(), &api.url, &["hosts", "--wait", "--config", "config.toml"]);
     let mut waiting = command.current_dir(&home).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let message = BufReader::new(waiting.stderr.take().unwrap()).lines().next().unwrap().unwrap();
-    assert!(message.starts_with("Waiting, because another operation is running"), "{message}");
+    assert!(message.starts_with("Waiting: another operation is running"), "{message}");
     api.world.with(|world| world.delete_tag(&pending).and_then(|()| world.delete_tag(&lock))).unwrap();
     assert_eq!(waiting.wait_with_output().unwrap().stdout.lines().count(), 2);
 }
@@ -105,7 +105,7 @@ fn it_waits_through_a_slow_creation_as_long_as_something_continues() {
         let mut up = spawn(&["up", "--yes"]);
         up.expect("still being created");
         let mut waiting = spawn(&["hosts", "--wait"]);
-        waiting.expect("DigitalOcean is still creating web001");
+        waiting.expect("Waiting for DigitalOcean to create web001");
         let _up = is_continued.then_some(up);
         clock.skip(Duration::from_secs(20));
         let code = waiting.child.wait().unwrap().code().unwrap();
