@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::{Metric, Nonce};
+use dropscale::control::scaling::{Change, Operation};
+use dropscale::control::worker::{self, AccountSetup, AppState, ClusterSetup, Command, Handle, Setup};
+use dropscale::hook::Processes;
 use dropscale::policy::Policy;
-use dropscale::scaling::{Change, Operation};
 use dropscale::simulator::{ApiError, ApiFault, Call, Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
-use dropscale::tui::{Options, Task, fixtures};
-use dropscale::worker::{self, AccountSetup, AppState, ClusterSetup, Command, Handle, Setup};
+use dropscale::tui::task::Task;
+use dropscale::tui::{Options, fixtures};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::tui::screen::{Screen, snapshot};
@@ -64,14 +66,18 @@ impl Visit {
         world.with(World::keep_log);
         let cloud = SimulatedCloud::new(world.clone(), Arc::new(clock)).with_caller(VISITOR);
         let setup = Setup::new(prepare(&world), Arc::new(|| Nonce::new(1)));
-        let worker = worker::start(Arc::new(cloud), Setup { account: Some(AccountSetup::default()), ..setup });
+        let worker = worker::start(
+            Arc::new(cloud),
+            Arc::new(Processes),
+            Setup { account: Some(AccountSetup::default()), ..setup },
+        );
         let options = Options { clock: Arc::new(clock), is_live: true, ..fixtures::options() };
         let screen = Screen::with(AppState::clone(&worker.state.borrow()), options, size);
         Self { world, clock, worker, screen, started_at: Instant::now(), tasks: Vec::new() }
     }
 
     fn run(&mut self, tasks: Vec<Task>) {
-        for task in tasks.into_iter().chain(self.screen.app.take_tasks()) {
+        for task in tasks.into_iter().chain(self.screen.app.drain_tasks()) {
             match task {
                 Task::Send(command) => self.worker.commands.try_send(command).unwrap(),
                 task => self.tasks.push(task),
@@ -311,7 +317,7 @@ async fn an_hour_of_scrolling_beside_an_autoscaler_takes_a_third_of_the_requests
         let mut visit = Visit::start(cluster_of(droplets), (120, 36));
         let cloud = Arc::new(SimulatedCloud::new(visit.world.clone(), Arc::new(visit.clock)));
         let setup = Setup::new(vec![autoscaler(&visit.world)], Arc::new(|| Nonce::new(2)));
-        let service = worker::start(cloud, Setup { focus: None, range: Duration::ZERO, ..setup });
+        let service = worker::start(cloud, Arc::new(Processes), Setup { focus: None, range: Duration::ZERO, ..setup });
         for _ in 0..30 {
             // Drawing each state of a thousand droplets would take minutes.
             sleep(MINUTE * 2).await;

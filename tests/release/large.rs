@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crossterm::event::KeyCode;
+use dropscale::cloud::Cloud;
 use dropscale::cluster::{Metric, Nonce, Timing};
-use dropscale::scaling::{Change, Operation};
+use dropscale::control::scaling::{Change, Operation};
+use dropscale::control::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
 use dropscale::simulator::{Flaw, Scenario, SharedWorld, World};
-use dropscale::tui::{Task, fixtures};
-use dropscale::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
+use dropscale::tui::fixtures;
+use dropscale::tui::task::Task;
 use tokio::time::{Instant, sleep};
 
 use super::driver::{MINUTE, OLD, cluster};
@@ -21,6 +23,7 @@ pub fn worker(bench: &Bench, auto: bool) -> Handle {
     let count = AtomicU64::new(1 << 32);
     start(
         bench.cloud(4),
+        bench.cloud(4).hooks(),
         Setup::new(vec![cluster], Arc::new(move || Nonce::new(count.fetch_add(1, Ordering::Relaxed)))),
     )
 }

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use dropscale::cloud::Clock;
 use dropscale::cluster::{Pause, TemporaryLimits};
+use dropscale::control::scaling as program;
 use dropscale::findings::Finding;
-use dropscale::scaling::{Change, Intent, Operation, Order, Outcome, Refusal};
+use dropscale::scaling::{Change, Operation, Outcome, Refusal};
 use dropscale::simulator::World;
 use tokio::time::sleep;
 
@@ -107,8 +108,9 @@ async fn a_pause_replaces_the_previous_one_and_can_be_ended() {
     let start = jiff::Timestamp::from_second(bench.clock.now().as_second()).unwrap();
     for until in [Some(hour * 2), Some(hour), None] {
         let (cloud, pause) = (bench.cloud(1), until.map(|time| Pause { until: start + time }));
-        let order = Order::requested(Intent::Pause(pause));
-        let operation = Box::pin(bench.scaler(&cloud).run_order(bench.observer(&cloud), order, Arc::new(|_| {}))).await;
+        let requested = program::Operation::requested(program::Change::Pause(pause));
+        let operation =
+            Box::pin(bench.scaler(&cloud).run_any(bench.observer(&cloud), requested, Arc::new(|_| {}))).await;
         assert!(operation.outcome.as_ref().is_some_and(Outcome::is_done), "{operation:?}");
         assert_eq!(bench.look().await.pauses, Vec::from_iter(pause));
     }

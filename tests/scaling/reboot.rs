@@ -8,7 +8,8 @@ use std::time::Duration;
 use dropscale::cloud::Cloud;
 use dropscale::cloud::RebootMethod::{self, Graceful, PowerCycle};
 use dropscale::cluster::{DropletId, Nonce};
-use dropscale::scaling::{Change, Intent, OperationState, Order, Outcome, Phase, Reporter, Selection};
+use dropscale::control::scaling as program;
+use dropscale::scaling::{Change, OperationState, Outcome, Phase, Reporter, Selection};
 use dropscale::simulator::{ApiError, ApiFault, World};
 use dropscale::worker::Controller;
 use tokio::sync::watch;
@@ -32,8 +33,8 @@ impl Bench {
 
     async fn reboot_reporting(&self, name: &str, method: RebootMethod, report: Reporter) -> OperationState {
         let (cloud, id) = (self.cloud(1), self.by_hand(name, |_, id| DropletId(id)));
-        let order = Order::requested(Intent::Reboot(id, method));
-        Box::pin(self.scaler(&cloud).run_order(self.observer(&cloud), order, report)).await
+        let requested = program::Operation::requested(program::Change::Reboot(id, method));
+        Box::pin(self.scaler(&cloud).run_any(self.observer(&cloud), requested, report)).await
     }
 
     /// Reboots a clone, and lets something happen a second after a phase has started.
@@ -335,13 +336,16 @@ async fn an_interrupted_reboot_is_recovered_at_once_even_if_reads_are_late() {
     for (settings, phase) in ["", LATE[0], &by_tag].into_iter().flat_map(|it| phases.map(|phase| (it, phase))) {
         let bench = impatient(settings);
         let (before, cloud, (report, started)) = (bench.droplets(), bench.cloud(1), watch_for(phase));
-        let order = Order::requested(Intent::Reboot(bench.by_hand("web001", |_, id| DropletId(id)), PowerCycle));
+        let requested = program::Operation::requested(program::Change::Reboot(
+            bench.by_hand("web001", |_, id| DropletId(id)),
+            PowerCycle,
+        ));
         let scaler = bench.scaler(&cloud);
         let stop = async {
             started.await;
             scaler.stop();
         };
-        let (operation, ()) = tokio::join!(Box::pin(scaler.run_order(bench.observer(&cloud), order, report)), stop);
+        let (operation, ()) = tokio::join!(Box::pin(scaler.run_any(bench.observer(&cloud), requested, report)), stop);
         assert_failed(&operation, "To put it back now, run `dropscale doctor --fix`");
         bench.serve_for(MINUTE * 5).await;
         assert_eq!(bench.droplets(), before, "{settings} {phase:?}");

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use dropscale::cloud::RebootMethod;
 use dropscale::cluster::DropletId;
+use dropscale::control::{scaling, worker};
+use dropscale::hook::Processes;
 use dropscale::scaling::{Change, OperationKind, Selection, has_unfinished};
 use dropscale::simulator::ApiFault;
 use dropscale::worker::{Command, ConnectionState, EventKind, Setup, start};
@@ -168,4 +171,21 @@ async fn a_range_is_applied_and_commands_for_missing_clusters_are_ignored() {
     let ranged = stage.until("ranged", |c| c.history.range == range && !c.history.cluster.is_empty()).await;
     assert_eq!(ranged.connection, ConnectionState::Live);
     assert_eq!(stage.changes(), Vec::<String>::new());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reboot_that_waits_behind_a_recovery_is_reported_when_the_worker_stops() {
+    let Stage { cloud, handle, .. } = Stage::new(false).interrupted_by(cluster(false)).await;
+    drop(handle);
+    let mut handle = worker::start(cloud, Arc::new(Processes), Setup::new(vec![cluster(false)], nonces()));
+    let base = |state: &Arc<worker::AppState>| {
+        state.clusters[0].observation.as_deref().filter(|seen| has_unfinished(seen)).and_then(|seen| seen.base)
+    };
+    let base = base(&handle.state.wait_for(|state| base(state).is_some()).await.unwrap()).unwrap();
+    let operation = scaling::Operation::requested(scaling::Change::Reboot(base, RebootMethod::Graceful));
+    handle.commands.send(worker::Command::Run { cluster: 0, operation }).await.unwrap();
+    handle.state.wait_for(|state| is_running(&state.clusters[0])).await.unwrap();
+    handle.stop(Duration::from_secs(5)).await;
+    let is_dropped = |event: &EventKind| matches!(event, EventKind::OperationDropped(kind) if kind.key == "reboot");
+    assert_eq!(count(&handle.state.borrow().clusters[0], is_dropped), 1);
 }

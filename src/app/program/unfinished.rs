@@ -42,7 +42,9 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::tui::fixtures::Fixture;
+    use crate::control::scaling::OperationKind;
+    use crate::control::worker::Event;
+    use crate::tui::fixtures::{Fixture, now};
 
     #[test]
     fn unfinished_operations_are_listed_with_the_command_that_finishes_them() {
@@ -55,6 +57,11 @@ mod tests {
                  or undo this. To do it now, run `dropscale doctor --fix`"]
         );
         assert!(unfinished(&fixture().demo().build(), &after)[0].contains("The demo's cloud is gone"));
+        let mut stopped = fixture().build();
+        let kind = EventKind::OperationDropped(OperationKind::REBOOT);
+        Arc::make_mut(&mut stopped.clusters[0].events).push(Event { id: u64::MAX, at: now(), kind, count: 1 });
+        assert_eq!(unfinished(&before, &stopped)[1..], ["Not started: reboot of web"]);
+        assert_eq!(unfinished(&stopped, &stopped).len(), 1);
         let mut finish = |outcome| {
             Arc::make_mut(after.clusters[0].operation.as_mut().unwrap()).outcome = Some(outcome);
             unfinished(&before, &after).len()

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use dropscale::cloud::RebootMethod;
 use dropscale::cluster::DropletId;
+use dropscale::control::scaling as program;
 use dropscale::observe::{MetricSelection, Observer};
-use dropscale::scaling::{Intent, Order, Scaler};
+use dropscale::scaling::Scaler;
 use fastrand::Rng;
 use tokio::time::sleep;
 
@@ -47,8 +48,8 @@ impl Living {
         let cloud = self.cloud();
         let observer = Observer::new(Arc::clone(&cloud), self.spec(), MetricSelection::default());
         let scaler = Scaler::new(cloud, self.spec(), self.policy(), self.nonces());
-        let order = Order::requested(Intent::Reboot(DropletId(id), method));
-        let operation = scaler.run_order(observer, order, Arc::new(|_| {})).await;
+        let requested = program::Operation::requested(program::Change::Reboot(DropletId(id), method));
+        let operation = scaler.run_any(observer, requested, Arc::new(|_| {})).await;
         lock(&self.run.checker).note(&self.run.clock, operation.outcome.unwrap().text());
     }
 }

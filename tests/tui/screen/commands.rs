@@ -1,8 +1,8 @@
 //! The commands of the shell in the palette, and in advice.
 
 use dropscale::cluster::{Membership, Pause, TemporaryLimits};
+use dropscale::control::scaling::Change;
 use dropscale::findings::{Finding, FindingKind};
-use dropscale::scaling::{Intent, Order};
 use jiff::SignedDuration;
 
 use super::*;
@@ -97,9 +97,8 @@ fn pause_stops_the_display_and_offers_to_pause_autoscaling() {
     screen.press(KeyCode::Down);
     screen.press(KeyCode::Enter);
     screen.expect_absent("PAUSED");
-    screen.keys("y");
     let until = fixtures::now() + SignedDuration::from_hours(1);
-    assert_eq!(screen.app.take_orders(), [(0, Order::requested(Intent::Pause(Some(Pause { until }))))]);
+    assert_eq!(screen.keys("y"), [super::run(Change::Pause(Some(Pause { until })))]);
 }
 
 #[test]
@@ -144,6 +143,5 @@ fn a_number_of_droplets_counts_from_the_present_even_if_the_display_was_paused()
 fn a_pause_does_not_wait_for_the_running_operation() {
     let mut screen = typed(Fixture::new(4).scaling_up(), "pause 2h");
     screen.press(KeyCode::Enter);
-    screen.keys("y");
-    assert_eq!(screen.app.take_orders().len(), 1);
+    assert_eq!(screen.keys("y").len(), 1);
 }

@@ -1,9 +1,9 @@
 //! Confirmations: nothing changes in the cloud that the user has not read and confirmed.
 
 use crossterm::event::{KeyCode, KeyModifiers};
-use dropscale::tui::Task;
+use dropscale::control::worker::Command;
 use dropscale::tui::fixtures::Fixture;
-use dropscale::worker::Command;
+use dropscale::tui::task::Task;
 
 use super::{Screen, clone, down, up};
 

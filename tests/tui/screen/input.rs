@@ -1,9 +1,10 @@
 //! Keys, text fields and the mouse.
 
 use crossterm::event::{Event, KeyCode, KeyModifiers};
+use dropscale::control::worker::Command;
+use dropscale::tui::Options;
 use dropscale::tui::fixtures::{self, Fixture};
-use dropscale::tui::{Options, Task};
-use dropscale::worker::Command;
+use dropscale::tui::task::Task;
 
 use super::{Screen, clone, two_clusters, up};
 
@@ -39,11 +40,11 @@ fn the_filter_applies_while_it_is_typed_and_esc_restores_the_previous_one() {
 #[test]
 fn pasted_text_is_never_a_key() {
     let mut screen = Screen::new(Fixture::new(3));
-    assert!(screen.app.handle_event(&Event::Paste("u\ry".to_owned())).is_empty());
+    assert!(screen.app.handle_input(&Event::Paste("u\ry".to_owned())).is_empty());
     screen.draw();
     screen.expect_absent("Cancel");
     screen.keys("/");
-    screen.app.handle_event(&Event::Paste("web\u{1b}001\n".to_owned()));
+    screen.app.handle_input(&Event::Paste("web\u{1b}001\n".to_owned()));
     screen.draw();
     screen.expect("1 of 3");
 }

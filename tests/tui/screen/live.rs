@@ -123,7 +123,7 @@ pub fn incident(story: &mut Story) {
 fn play(screen: &mut Screen, seconds: Range<i64>, change: impl Fn(&mut Story)) -> Vec<Task> {
     screen.app.add_live(batches(&screen.state, seconds, change));
     screen.draw();
-    screen.app.take_tasks()
+    screen.app.drain_tasks()
 }
 
 /// Opens the page with the last 200 seconds.
@@ -322,7 +322,7 @@ fn a_silent_droplet_keeps_the_values_of_the_api_with_their_age_and_the_reason() 
 fn nothing_is_read_unasked() {
     let reads = |tasks: &[Task]| tasks.iter().any(|task| matches!(task, Task::ReadLive(Some(_))));
     let mut screen = Screen::with(two_clusters(), fixtures::options(), (200, 60));
-    assert!(!reads(&screen.app.take_tasks()) && !reads(&screen.press(KeyCode::Enter)) && !reads(&screen.keys("h")));
+    assert!(!reads(&screen.app.drain_tasks()) && !reads(&screen.press(KeyCode::Enter)) && !reads(&screen.keys("h")));
     assert!(reads(&screen.keys("p")));
     assert!(screen.keys("2").contains(&Task::ReadLive(None)));
     screen.keys("p:stop_live");
@@ -330,7 +330,7 @@ fn nothing_is_read_unasked() {
     screen.expect("Events");
 
     let mut screen = Screen::with(two_clusters(), Options { is_live: true, ..fixtures::options() }, (120, 36));
-    assert!(reads(&screen.app.take_tasks()));
+    assert!(reads(&screen.app.drain_tasks()));
     assert!(screen.keys("2").contains(&Task::ReadLive(Some(LiveRequest { cluster: 1, urgent: Vec::new() }))));
 }
 

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers, MouseButton, MouseEvent, MouseEventKind};
 use dropscale::cluster::{DropletId, Observation};
+use dropscale::control::scaling::{Change, Operation, Selection};
+use dropscale::control::worker::{AppState, Command, EventKind};
 use dropscale::policy::Refusal;
-use dropscale::scaling::{Change, Operation, Selection};
 use dropscale::tui::fixtures::{self, BASE, Fixture};
-use dropscale::tui::{App, Colors, Options, Task, Theme};
-use dropscale::worker::{AppState, Command, EventKind};
+use dropscale::tui::task::Task;
+use dropscale::tui::{App, Colors, Options, Theme};
 use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 use ratatui::buffer::Buffer;
@@ -59,7 +60,7 @@ impl Screen {
 
     /// Presses a key before the next frame is drawn.
     pub fn press_early(&mut self, code: KeyCode, modifiers: KeyModifiers) -> Vec<Task> {
-        self.app.handle_event(&Event::Key(KeyEvent::new(code, modifiers)))
+        self.app.handle_input(&Event::Key(KeyEvent::new(code, modifiers)))
     }
 
     /// Presses a key and draws the next frame.
@@ -80,7 +81,7 @@ impl Screen {
         self.state.generation += 1;
         self.app.set_state(Arc::new(self.state.clone()));
         self.draw();
-        self.app.take_tasks()
+        self.app.drain_tasks()
     }
 
     pub fn update_observation(&mut self, change: impl FnOnce(&mut Observation)) {
@@ -96,8 +97,8 @@ impl Screen {
             let (column, row) = (u16::try_from(column).unwrap(), u16::try_from(row).unwrap());
             Event::Mouse(MouseEvent { kind, column, row, modifiers: KeyModifiers::NONE })
         };
-        self.app.handle_event(&event(MouseEventKind::Down(MouseButton::Left)));
-        let tasks = self.app.handle_event(&event(MouseEventKind::Up(MouseButton::Left)));
+        self.app.handle_input(&event(MouseEventKind::Down(MouseButton::Left)));
+        let tasks = self.app.handle_input(&event(MouseEventKind::Up(MouseButton::Left)));
         self.draw();
         tasks
     }

@@ -7,10 +7,11 @@ use dropscale::cluster::{
     DropletStatus, Health, Image, Lock, Metric, Nonce, OperationTag, Presence, Release, ReleaseState, Sample, Series,
     Version,
 };
-use dropscale::scaling::{Change, Deployment};
+use dropscale::control::scaling::{Change, Deployment};
+use dropscale::control::worker::{Command, Event, EventKind};
+use dropscale::tui::Options;
 use dropscale::tui::fixtures::{self, Fixture};
-use dropscale::tui::{Options, Task};
-use dropscale::worker::{Command, Event, EventKind};
+use dropscale::tui::task::Task;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Screen, clone, run};

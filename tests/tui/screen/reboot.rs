@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use crossterm::event::KeyCode;
+use crossterm::event::{Event, KeyCode};
 use dropscale::cloud::RebootMethod::{self, Graceful, PowerCycle};
-use dropscale::scaling::{Intent, Order};
+use dropscale::control::scaling::Change;
 use dropscale::tui::fixtures::Fixture;
+use dropscale::tui::task::Task;
 
-use super::{Screen, clone};
+use super::{Screen, clone, run};
 
 /// The overview with the last droplet selected.
 fn screen(fixture: Fixture) -> Screen {
@@ -16,8 +17,8 @@ fn screen(fixture: Fixture) -> Screen {
     screen
 }
 
-fn order(method: RebootMethod) -> [(usize, Order); 1] {
-    [(0, Order::requested(Intent::Reboot(clone(2), method)))]
+fn reboot(method: RebootMethod) -> [Task; 1] {
+    [run(Change::Reboot(clone(2), method))]
 }
 
 #[test]
@@ -25,11 +26,9 @@ fn b_asks_before_it_reboots_the_selected_droplet() {
     let mut screen = screen(Fixture::new(3));
     screen.keys("b");
     screen.expect("Reboot web002");
-    screen.press(KeyCode::Enter);
+    assert_eq!(screen.press(KeyCode::Enter), []);
     screen.expect("Cancelled");
-    assert_eq!(screen.app.take_orders(), []);
-    assert_eq!(screen.keys("by"), []);
-    assert_eq!(screen.app.take_orders(), order(Graceful));
+    assert_eq!(screen.keys("by"), reboot(Graceful));
 }
 
 #[test]
@@ -38,8 +37,7 @@ fn only_the_palette_cuts_the_power() {
     screen.keys(":power_cycle");
     screen.press(KeyCode::Enter);
     screen.expect("Cutting the power loses data");
-    screen.keys("y");
-    assert_eq!(screen.app.take_orders(), order(PowerCycle));
+    assert_eq!(screen.keys("y"), reboot(PowerCycle));
 }
 
 #[test]
@@ -51,9 +49,8 @@ fn nothing_can_be_confirmed_at_the_minimum_or_without_changes() {
     ] {
         let mut screen = screen(fixture);
         screen.update(|state| Arc::make_mut(&mut state.clusters[0].policy).min = min);
-        screen.keys("by");
+        assert_eq!(screen.keys("by"), []);
         screen.expect(reason);
-        assert_eq!(screen.app.take_orders(), []);
     }
 }
 
@@ -62,10 +59,23 @@ fn a_worker_needs_a_second_confirmation() {
     let mut screen = screen(Fixture::new(3));
     screen.update(|state| Arc::make_mut(&mut state.clusters[0].spec).load_balancer.clear());
     screen.update_observation(|observation| observation.load_balancer = None);
-    screen.keys("by");
+    assert_eq!(screen.keys("by"), []);
     screen.expect("Interrupt its jobs?");
-    assert_eq!(screen.app.take_orders(), []);
     screen.press(KeyCode::Tab);
-    screen.press(KeyCode::Enter);
-    assert_eq!(screen.app.take_orders(), order(Graceful));
+    assert_eq!(screen.press(KeyCode::Enter), reboot(Graceful));
+}
+
+#[test]
+fn the_released_app_reports_a_reboot_instead_of_losing_it() {
+    use dropscale::tui::Task::Send;
+    use dropscale::worker::Command::{ReportConfiguration, Run};
+    let confirm = |key| {
+        let mut screen = screen(Fixture::new(3));
+        screen.keys(key);
+        screen.app.handle_event(&Event::Key(KeyCode::Char('y').into()))
+    };
+    assert!(matches!(&confirm("u")[..], [Send(Run { operation, .. })] if operation.kind().key == "up"));
+    assert!(
+        matches!(&confirm("b")[..], [Send(ReportConfiguration { problem, .. })] if problem.starts_with("Reboot is not"))
+    );
 }

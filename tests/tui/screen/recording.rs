@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use crossterm::event::KeyCode;
 use dropscale::recording::{LastWords, LiveRecorder, Playback, read_live};
+use dropscale::tui::RecordedPast;
 use dropscale::tui::fixtures::{self, Fixture};
-use dropscale::tui::{RecordedPast, Task};
+use dropscale::tui::task::Task;
 
 use super::{Screen, snapshot};
 use crate::recording::cluster::{RETENTION, RecordedCluster};

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use crossterm::event::KeyCode;
 use dropscale::cluster::{Image, Membership, Release, ReleaseRecord, ReleaseState, Version};
+use dropscale::control::scaling::{Change, Operation};
+use dropscale::control::worker::Command;
 use dropscale::findings::{Finding, FindingKind};
-use dropscale::scaling::{Change, Operation};
-use dropscale::tui::Task;
 use dropscale::tui::fixtures::Fixture;
-use dropscale::worker::Command;
+use dropscale::tui::task::Task;
 
 use super::Screen;
 
