@@ -40,7 +40,7 @@ fn with_a_runaway() -> Fleet {
     fleet
 }
 
-fn last_words(fleet: &Fleet) -> Vec<Value> {
+fn final_logs(fleet: &Fleet) -> Vec<Value> {
     let (_, out, _) = fleet.run(&["history", "--details", "-o", "json"]);
     out.lines()
         .map(|line| serde_json::from_str::<Value>(line).unwrap())
@@ -131,7 +131,7 @@ fn a_rejected_release_prints_its_errors_only_if_asked() {
     fleet.api.world.with(|world| world.add_snapshot("dead", Flaw::Dead));
     fleet.write(&format!("{LATER}/app.log"), "starting with a secret\nKeyError: 'DATABASE_URL'\n");
     let (code, out, err) = fleet.run(&["deploy", "dead", "--yes"]);
-    assert!(code == 1 && !format!("{out}{err}").contains("KeyError") && last_words(&fleet).len() == 1, "{out}{err}");
+    assert!(code == 1 && !format!("{out}{err}").contains("KeyError") && final_logs(&fleet).len() == 1, "{out}{err}");
     let mut pty = fleet.in_terminal(&["--read-only"]);
     pty.expect("web001");
     pty.keys("R");
@@ -152,7 +152,7 @@ fn a_hanging_login_and_endless_output_do_not_prevent_a_removal_and_a_healthy_clo
     assert_eq!(fleet.count_connections("web004"), 0);
     remove_as_failed(&fleet, "web001");
     remove_as_failed(&fleet, "web002");
-    let [hanging, endless] = &last_words(&fleet)[..] else { panic!("{:?}", last_words(&fleet)) };
+    let [hanging, endless] = &final_logs(&fleet)[..] else { panic!("{:?}", final_logs(&fleet)) };
     assert_eq!(hanging["text"], "The last log lines of web001 cannot be read: no answer within 8s");
     assert_eq!(endless["log"].as_array().unwrap().len(), 100);
 }
@@ -167,7 +167,7 @@ fn the_restricted_key_gives_last_words_only_with_its_entry() {
         fleet.write_program(&format!("{name}/journalctl"), "echo from the journal");
         remove_as_failed(&fleet, name);
     }
-    let [without, with] = &last_words(&fleet)[..] else { panic!("{:?}", last_words(&fleet)) };
+    let [without, with] = &final_logs(&fleet)[..] else { panic!("{:?}", final_logs(&fleet)) };
     assert!(without["text"].as_str().unwrap().contains("the key lacks --last-words"), "{without}");
     assert_eq!(with["log"][0], "from the journal");
 }

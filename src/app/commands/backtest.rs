@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use super::text::{TextTable, plain};
 use crate::app::program::console::{Console, Ink, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
-use crate::app::program::lookup::{Opened, Sought};
+use crate::app::program::lookup::{Lookup, Opened};
 use crate::app::program::options::Global;
 use crate::app::program::session::Session;
 use crate::app::program::subject::Subject;
@@ -73,7 +73,7 @@ pub async fn run(
     let report = match &args.trace {
         Some(file) => replay_file(file, args, global, environment, console).await?,
         None => {
-            replay_cluster(args, Box::pin(Opened::find(Sought::Cluster, global, environment, console)).await?.subject())
+            replay_cluster(args, Box::pin(Opened::find(Lookup::Cluster, global, environment, console)).await?.subject())
                 .await?
         }
     };

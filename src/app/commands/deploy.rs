@@ -58,7 +58,7 @@ const ONLY_CONTINUED: &str = "this continues an earlier renewal, whose new clone
 
 pub async fn run(args: &DeployArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     if args.keep_logs {
-        session.last_words.start_collecting();
+        session.final_logs.start_collecting();
     }
     let mut command = DeployCommand { args, session, console, signals: None };
     let mut controller = session.scaling_controller();

@@ -26,7 +26,7 @@ pub struct DropletChoice {
     named: Option<BTreeSet<DropletId>>,
     /// The droplets that were seen to be unhealthy, if they are wanted.
     unhealthy: Option<BTreeSet<DropletId>>,
-    skips_guests: bool,
+    skips_unmanaged: bool,
 }
 
 impl DropletChoice {
@@ -56,7 +56,7 @@ impl DropletChoice {
             wanted.map(|name| Ok(find_member_in(subject.place(), observation, name.trim(), Role::Clone)?.droplet.id));
         let named = Some(ids.collect::<Result<_, Failure>>()?).filter(|_| !words.is_empty());
         let unhealthy = words.iter().any(|word| word == UNHEALTHY).then(BTreeSet::new);
-        let mut choice = Self { named, unhealthy, skips_guests: false };
+        let mut choice = Self { named, unhealthy, skips_unmanaged: false };
         choice.add_unhealthy(observation);
         Ok(choice)
     }
@@ -69,9 +69,9 @@ impl DropletChoice {
     }
 
     /// Leaves out the guests that are not named, and says so.
-    pub fn without_guests(mut self, observation: &Observation, console: Console) -> Self {
+    pub fn without_unmanaged(mut self, observation: &Observation, console: Console) -> Self {
         let mut skipped: Vec<&Member> = observation.members.iter().filter(|member| self.contains(member)).collect();
-        self.skips_guests = true;
+        self.skips_unmanaged = true;
         skipped.retain(|member| !self.contains(member));
         if !skipped.is_empty() {
             let names = short_list(&skipped, |member| escape(&member.droplet.name));
@@ -84,7 +84,7 @@ impl DropletChoice {
     pub fn contains(&self, member: &Member) -> bool {
         let is_in =
             |ids: &Option<BTreeSet<DropletId>>| ids.as_ref().is_some_and(|ids| ids.contains(&member.droplet.id));
-        let is_skipped = self.skips_guests && member.role == Role::Guest;
+        let is_skipped = self.skips_unmanaged && member.role == Role::Guest;
         is_in(&self.named) || !is_skipped && (self.named.is_none() || is_in(&self.unhealthy))
     }
 }

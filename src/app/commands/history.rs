@@ -27,7 +27,7 @@ use crate::app::program::options::{Global, OutputFormat};
 use crate::config::{self, Config, Environment, When};
 use crate::control::journal::{self, Record, RecordKind, SERVICE_FOLDER, Tail};
 use crate::control::observe::{ClusterObserver, MetricSelection};
-use crate::control::recording::{LastWords, RecordedEvent, RecordedPeriod};
+use crate::control::recording::{FinalLogs, RecordedEvent, RecordedPeriod};
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, DynCloud};
 use crate::io::hook::Processes;
@@ -81,7 +81,7 @@ enum HistoryEntry {
     Release(Box<PastRelease>),
     /// A problem that was recorded, and the name of its droplet.
     Problem(RecordedEvent, String),
-    LastWords(LastWords),
+    FinalLogs(FinalLogs),
 }
 
 pub async fn run(
@@ -287,7 +287,7 @@ fn merge(records: Vec<Record>, recording: RecordedPeriod, cloud: CloudHistory) -
         let name = event.droplet.and_then(|id| names.get(&DropletId(id))).cloned().unwrap_or_default();
         entries.push(HistoryEntry::Problem(event, name));
     }
-    entries.extend(recording.last_words.into_iter().map(HistoryEntry::LastWords));
+    entries.extend(recording.final_logs.into_iter().map(HistoryEntry::FinalLogs));
     entries.stable_sort_by_key(HistoryEntry::at);
     entries
 }
@@ -299,7 +299,7 @@ impl HistoryEntry {
             Self::Action(action, _) => action.started_at,
             Self::Scaling(entry) => entry.at,
             Self::Release(release) => release.record.at,
-            Self::Problem(RecordedEvent { at, .. }, _) | Self::LastWords(LastWords { at, .. }) => {
+            Self::Problem(RecordedEvent { at, .. }, _) | Self::FinalLogs(FinalLogs { at, .. }) => {
                 Timestamp::from_second(*at).unwrap_or_default()
             }
         }
@@ -324,7 +324,7 @@ impl HistoryEntry {
             Self::Problem(RecordedEvent { level, text, droplet, .. }, name) => {
                 json!({ "source": "recording", "at": self.at(), "droplet": droplet, "droplet_name": name, "level": level, "text": text })
             }
-            Self::LastWords(words) => json!({
+            Self::FinalLogs(words) => json!({
                 "source": "recording", "at": self.at(), "droplet": words.droplet, "droplet_name": words.name, "text": words.summary(),
                 "log": words.log, "cloud_init": words.cloud_init,
             }),

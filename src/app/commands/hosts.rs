@@ -12,11 +12,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::app::program::console::{Console, pretty, safe};
 use crate::app::program::exit::{Exit, Failure};
-use crate::app::program::lookup::Sought;
+use crate::app::program::lookup::Lookup;
 use crate::app::program::session::Session;
 use crate::app::program::subject::{Subject, WatchedGroup};
 use crate::control::next::{Attempts, Goal, Next, Situation, awaited_clones, next};
-use crate::control::worker::{Driver, Halt};
+use crate::control::worker::{Driver, DriverError};
 use crate::io::ssh::{Routes, Ssh, SshError};
 use crate::model::cluster::{
     Droplet, Group, GroupId, Manager, Member, Observation, Problem, Resources, Role, Stage, Tag, TagValue,
@@ -38,8 +38,8 @@ pub struct HostsArgs {
 }
 
 impl HostsArgs {
-    pub fn target(&self) -> Sought<'_> {
-        Sought::named(self.name.as_deref(), &[])
+    pub fn target(&self) -> Lookup<'_> {
+        Lookup::named(self.name.as_deref(), &[])
     }
 }
 
@@ -100,10 +100,10 @@ async fn wait_for_cluster(session: &Session, console: Console) -> Result<Arc<Obs
     let (first, mut controller) = (Arc::new(session.observer().read().await?), session.controller());
     let say = |text: &str| console.note(&safe(text, console.style));
     let driver = Driver::new(&mut controller, &say, Arc::new(|_| {}), CancellationToken::new());
-    let mut driver = driver.knowing(Some(Arc::clone(&first)));
+    let mut driver = driver.with_observation(Some(Arc::clone(&first)));
     driver.pursue(&Goal::Idle).await.0.map_err(|error| match error {
-        Halt::Unauthorized(error) => error.into(),
-        Halt::GaveUp(why) => Failure::new(Exit::Failed, format!("giving up: {why}")),
+        DriverError::Unauthorized(error) => error.into(),
+        DriverError::GaveUp(why) => Failure::new(Exit::Failed, format!("giving up: {why}")),
         _ => Failure::new(Exit::Failed, "stopped"),
     })?;
     Ok(driver.observation.unwrap_or(first))

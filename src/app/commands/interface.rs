@@ -14,7 +14,7 @@ use crate::app::program::cluster_flags::ClusterFlags;
 use crate::app::program::config_watch::{ConfigWatch, keep_identity};
 use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
-use crate::app::program::lookup::{Opened, Sought};
+use crate::app::program::lookup::{Lookup, Opened};
 use crate::app::program::options::{ColorChoice, Global};
 use crate::app::program::session::{Session, random_nonces, shut_down};
 use crate::app::program::subject::Unconfigured;
@@ -55,7 +55,7 @@ pub fn run(global: &Global, environment: &Environment, console: Console) -> Resu
 
 /// Starts with the live page of a cluster or a group.
 pub fn show_live(
-    wanted: Sought<'_>,
+    wanted: Lookup<'_>,
     global: &Global,
     environment: &Environment,
     console: Console,
@@ -123,7 +123,7 @@ fn show_clusters(
     let (options, shown) =
         watch::channel(Options { cluster: config.selected(), shows_clusters, first_page, command_flags, ..options });
     let runtime = runtime()?;
-    let handle = start(&runtime, Arc::clone(&session.client), session.last_words.clone(), setup);
+    let handle = start(&runtime, Arc::clone(&session.client), session.final_logs.clone(), setup);
     repeat_warnings(&handle, config, global, environment);
     let flags = Flags { any_cluster: true, ..global.flags.clone() };
     let source = (flags, environment.clone(), Arc::clone(&session.hooks));

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::find::{DropletChoice, find_start, refreshes};
 use crate::app::program::console::{Console, Ink};
 use crate::app::program::exit::{Exit, Failure};
-use crate::app::program::lookup::Sought;
+use crate::app::program::lookup::Lookup;
 use crate::app::program::options::OutputFormat;
 use crate::app::program::subject::Subject;
 use crate::config::When;
@@ -48,8 +48,8 @@ pub struct LogsArgs {
 }
 
 impl LogsArgs {
-    pub fn target(&self) -> Sought<'_> {
-        Sought::named(self.name.as_deref(), &self.on)
+    pub fn target(&self) -> Lookup<'_> {
+        Lookup::named(self.name.as_deref(), &self.on)
     }
 }
 
@@ -71,7 +71,7 @@ pub async fn run(args: &LogsArgs, subject: Subject<'_>, is_dry_run: bool, consol
     let mut choice = DropletChoice::new(&args.on, &observation, subject).inspect_err(|_| console.note(REMOVED))?;
     let is_one_droplet = matches!(subject, Subject::Group(watched) if watched.group.id.is_droplet());
     if args.command.is_some() && !is_one_droplet {
-        choice = choice.without_guests(&observation, console);
+        choice = choice.without_unmanaged(&observation, console);
     }
     let query = query(args, subject, find_start(&args.since, observation.at, &subject.policy().schedule, console)?);
     if args.on.is_empty() && observation.last_scaled_at().is_some_and(|at| at > query.since) {

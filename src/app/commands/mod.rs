@@ -65,7 +65,7 @@ pub use unlock::UnlockArgs;
 use crate::app::program::cluster_flags::ClusterFlags;
 pub use crate::app::program::console::{Console, Style};
 pub use crate::app::program::exit::{Exit, Failure};
-use crate::app::program::lookup::{Opened, Sought};
+use crate::app::program::lookup::{Lookup, Opened};
 pub use crate::app::program::options::{ColorChoice, Global, Output, OutputFormat};
 use crate::app::program::session::{Session, block_on};
 use crate::app::program::settle::{change, settling};
@@ -126,7 +126,7 @@ impl Invocation<'_> {
         use CliCommand as C;
         let Self { global, environment, console } = self;
         let operate = |kind, name, yes| self.change(async |it| scale::run(kind, name, yes, it, console).await);
-        let all = Sought::ClusterOrAccount;
+        let all = Lookup::ClusterOrAccount;
         match command {
             C::Info(args) if args.check => info::check(global, environment, console),
             C::Info(_) => block_on(info::run(&self.open()?, console)),
@@ -158,7 +158,7 @@ impl Invocation<'_> {
                 None => self.change(async |it| doctor::run(args, it, console).await),
             },
             C::Ssh(args) => {
-                let wanted = args.name.as_deref().map_or(Sought::Cluster, Sought::Droplet);
+                let wanted = args.name.as_deref().map_or(Lookup::Cluster, Lookup::Droplet);
                 self.watch(wanted, async |it| ssh::run(args, it, global.dry_run, console).await)
             }
             C::Run(args) => self.watch(args.target(), async |it| {
@@ -195,7 +195,7 @@ impl Invocation<'_> {
     /// Runs a command that also works outside a cluster.
     fn watch(
         self,
-        wanted: Sought<'_>,
+        wanted: Lookup<'_>,
         run: impl AsyncFnOnce(Subject) -> Result<Exit, Failure>,
     ) -> Result<Exit, Failure> {
         let Self { global, environment, console } = self;

@@ -10,11 +10,11 @@ use crate::app::program::console::{Console, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::app::program::signals::{ABANDONED, Signals};
-use crate::control::next::{Goal, Obstacle, allows_next};
+use crate::control::next::{BlockReason, Goal, allows_next};
 use crate::control::scaling::{
     Change, CloneProgress, Operation, OperationKind, OperationState, Outcome, Phase, Reporter,
 };
-use crate::control::worker::{ClusterController, Driver, Evaluation, Halt};
+use crate::control::worker::{ClusterController, Driver, DriverError, Evaluation};
 use crate::model::cluster::{DropletId, Observation};
 
 const STOPPED_CREATION: &str = "exited while DigitalOcean was still creating the clone";
@@ -131,7 +131,7 @@ impl<'a> Operator<'a> {
         let (stop, report, session, console) = (CancellationToken::new(), self.reporter(), self.session, self.console);
         let flags = &session.command_flags;
         let say = |text: &str| console.note(&safe(&flags.complete(text), console.style));
-        let mut driver = Driver::new(&mut self.controller, &say, report, stop.clone()).knowing(known.cloned());
+        let mut driver = Driver::new(&mut self.controller, &say, report, stop.clone()).with_observation(known.cloned());
         let ended = self.signals.guard(driver.pursue(goal), &stop, console).await;
         self.observation = driver.observation.take();
         drop(driver);
@@ -140,17 +140,17 @@ impl<'a> Operator<'a> {
         self.controller.drain_errors().for_each(|error| console.warn(&safe(error, console.style)));
         let (end, operations) = ended?;
         match end {
-            Ok(()) | Err(Halt::Interrupted) => Ok(operations),
-            Err(Halt::Stopped) => Err(Failure::new(Exit::Failed, stopped)),
-            Err(Halt::Abandoned) => Err(Failure::new(Exit::Failed, ABANDONED)),
-            Err(Halt::Blocked(obstacle)) => Err(match *obstacle {
-                Obstacle::Refused(_, refusal) => refusal.into(),
+            Ok(()) | Err(DriverError::Interrupted) => Ok(operations),
+            Err(DriverError::Stopped) => Err(Failure::new(Exit::Failed, stopped)),
+            Err(DriverError::Abandoned) => Err(Failure::new(Exit::Failed, ABANDONED)),
+            Err(DriverError::Blocked(reason)) => Err(match *reason {
+                BlockReason::Refused(_, refusal) => refusal.into(),
                 other => Failure::new(Exit::Failed, other.to_string()),
             }),
-            Err(Halt::GaveUp(why)) => {
+            Err(DriverError::GaveUp(why)) => {
                 Err(Failure::new(Exit::Failed, format!("giving up: {why}. Later, run `dropscale doctor --fix`")))
             }
-            Err(Halt::Unauthorized(error)) => {
+            Err(DriverError::Unauthorized(error)) => {
                 Err(Failure::new(Exit::Unauthorized, format!("{}. Then run `dropscale doctor --fix`", error.explain())))
             }
         }

@@ -18,7 +18,7 @@ use super::scale::confirm;
 use super::stdin::{check_unused_input, read_input};
 use crate::app::program::console::{Console, Ink, Style};
 use crate::app::program::exit::{Exit, Failure};
-use crate::app::program::lookup::Sought;
+use crate::app::program::lookup::Lookup;
 use crate::app::program::options::interval;
 use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
@@ -57,8 +57,8 @@ pub struct RunArgs {
 }
 
 impl RunArgs {
-    pub fn target(&self) -> Sought<'_> {
-        Sought::named(self.name.as_deref(), &self.on)
+    pub fn target(&self) -> Lookup<'_> {
+        Lookup::named(self.name.as_deref(), &self.on)
     }
 }
 
@@ -84,7 +84,7 @@ pub async fn run(args: &RunArgs, subject: Subject<'_>, is_dry_run: bool, console
     }
     let observation = DropletChoice::read_cluster(&args.on, subject).await?;
     let choice = DropletChoice::new(&args.on, &observation, subject)?;
-    let choice = if session.is_some() { choice.without_guests(&observation, console) } else { choice };
+    let choice = if session.is_some() { choice.without_unmanaged(&observation, console) } else { choice };
     let droplets: Vec<&Droplet> =
         observation.members.iter().filter(|m| choice.contains(m)).map(|m| &m.droplet).collect();
     let command = match &args.command[..] {

@@ -23,7 +23,7 @@ pub async fn run(args: &SshArgs, subject: Subject<'_>, is_dry_run: bool, console
     let named = if args.name.is_some() { subject.read(false).await?.members.pop() } else { None };
     let droplet = match named {
         Some(member) => member.droplet,
-        None => choose_sickest(subject, console).await?,
+        None => choose_least_healthy(subject, console).await?,
     };
     let failure = |error: SshError| Failure::new(Exit::Failed, format!("{}: {error}", escape(&droplet.name)));
     let mut command = subject.config().ssh.shell(&droplet).map_err(failure)?;
@@ -35,7 +35,7 @@ pub async fn run(args: &SshArgs, subject: Subject<'_>, is_dry_run: bool, console
     Err(failure(SshError::Start(command.exec().to_string())))
 }
 
-async fn choose_sickest(subject: Subject<'_>, console: Console) -> Result<Droplet, Failure> {
+async fn choose_least_healthy(subject: Subject<'_>, console: Console) -> Result<Droplet, Failure> {
     let observation = subject.observe_symptoms().await?;
     let outliers = Outliers::of(&observation, subject.policy().stale_after);
     let mut members = outliers.sickest_first(&observation.members).into_iter();

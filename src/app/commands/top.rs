@@ -13,7 +13,7 @@ use super::find::{DropletChoice, refreshes};
 use super::text::{TextTable, plain};
 use crate::app::program::console::{Console, Style, safe};
 use crate::app::program::exit::{Exit, Failure};
-use crate::app::program::lookup::Sought;
+use crate::app::program::lookup::Lookup;
 use crate::app::program::options::OutputFormat;
 use crate::app::program::subject::Subject;
 use crate::io::cloud::SystemClock;
@@ -31,8 +31,8 @@ pub struct TopArgs {
 }
 
 impl TopArgs {
-    pub fn target(&self) -> Sought<'_> {
-        Sought::named(self.name.as_deref(), &[])
+    pub fn target(&self) -> Lookup<'_> {
+        Lookup::named(self.name.as_deref(), &[])
     }
 }
 

@@ -14,7 +14,7 @@ use crate::util::suggest::did_you_mean;
 
 /// What a command line asks for. Without a configuration, `--cluster` takes the place of the cluster.
 #[derive(Debug, Clone, Copy)]
-pub enum Sought<'a> {
+pub enum Lookup<'a> {
     /// The cluster. Commands that log in to droplets never choose the whole account.
     Cluster,
     ClusterOrAccount,
@@ -22,7 +22,7 @@ pub enum Sought<'a> {
     DropletOrGroup(&'a str),
 }
 
-impl<'a> Sought<'a> {
+impl<'a> Lookup<'a> {
     /// For a command that takes a name, and perhaps `--on`.
     pub fn named(name: Option<&'a str>, on: &[String]) -> Self {
         match name {
@@ -41,17 +41,17 @@ pub enum Opened {
 
 impl Opened {
     pub async fn find(
-        wanted: Sought<'_>,
+        wanted: Lookup<'_>,
         global: &Global,
         environment: &Environment,
         console: Console,
     ) -> Result<Self, Failure> {
         let group = match (Unconfigured::open(global, environment, console)?, wanted) {
             (Some(account), _) => find_in_account(account, wanted, global.flags.cluster.as_deref(), console).await?,
-            (None, Sought::Cluster | Sought::ClusterOrAccount) => {
+            (None, Lookup::Cluster | Lookup::ClusterOrAccount) => {
                 return Ok(Self::Cluster(Box::new(Session::open(global, environment, console)?)));
             }
-            (None, Sought::Droplet(name) | Sought::DropletOrGroup(name)) => {
+            (None, Lookup::Droplet(name) | Lookup::DropletOrGroup(name)) => {
                 find_beside_clusters(&Session::open_all(global, environment, console)?, name, wanted, console).await?
             }
         };
@@ -68,11 +68,11 @@ impl Opened {
 
 async fn find_in_account(
     account: Unconfigured,
-    wanted: Sought<'_>,
+    wanted: Lookup<'_>,
     cluster: Option<&str>,
     console: Console,
 ) -> Result<WatchedGroup, Failure> {
-    if let (Sought::Cluster, None) = (wanted, cluster) {
+    if let (Lookup::Cluster, None) = (wanted, cluster) {
         return Err(usage(
             "no configuration found. Name a droplet or a group: `dropscale status` lists them. `dropscale init` sets up a cluster",
         ));
@@ -80,10 +80,10 @@ async fn find_in_account(
     let listing = account.list(console).await?;
     let chosen = cluster.map(|name| listing.find_group(name)).transpose()?;
     let group = match wanted {
-        Sought::Cluster | Sought::ClusterOrAccount => {
+        Lookup::Cluster | Lookup::ClusterOrAccount => {
             chosen.unwrap_or_else(|| listing.resources.group(&GroupId::Account))
         }
-        Sought::Droplet(name) | Sought::DropletOrGroup(name) => {
+        Lookup::Droplet(name) | Lookup::DropletOrGroup(name) => {
             let members = chosen.iter().flat_map(|group| &group.members);
             match choose_droplet(members.filter_map(|id| listing.resources.droplets.get(id)), name)? {
                 Some(droplet) => listing.resources.group(&GroupId::Droplet(droplet.id)),
@@ -98,7 +98,7 @@ async fn find_in_account(
 async fn find_beside_clusters(
     session: &Session,
     name: &str,
-    wanted: Sought<'_>,
+    wanted: Lookup<'_>,
     console: Console,
 ) -> Result<WatchedGroup, Failure> {
     let (config, account) = (&session.config, Unconfigured::beside(session));
@@ -161,8 +161,8 @@ impl AccountListing {
     }
 
     /// Finds what an argument names. A droplet wins over a group.
-    fn find(&self, name: &str, wanted: Sought<'_>) -> Result<Group, Failure> {
-        let takes_groups = matches!(wanted, Sought::DropletOrGroup(_));
+    fn find(&self, name: &str, wanted: Lookup<'_>) -> Result<Group, Failure> {
+        let takes_groups = matches!(wanted, Lookup::DropletOrGroup(_));
         let group = || takes_groups.then(|| self.group_named(name).transpose()).flatten();
         self.droplet_named(name).transpose().or_else(group).unwrap_or_else(|| Err(self.missing(name, takes_groups)))
     }

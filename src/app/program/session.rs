@@ -15,7 +15,7 @@ use crate::app::program::options::Global;
 use crate::config::{self, Config, Environment, Flags, ProgramConfig, Token};
 use crate::control::journal::{Author, JournalWriter};
 use crate::control::observe::{ClusterObserver, MetricSelection};
-use crate::control::recording::{LastWordsHooks, Recorder, RecordingLimits};
+use crate::control::recording::{FinalLogsHooks, Recorder, RecordingLimits};
 use crate::control::scaling::Nonces;
 use crate::control::worker::ClusterController;
 use crate::io::cloud::ConsistentCloud;
@@ -40,7 +40,7 @@ pub struct Session {
     /// The configured commands. A changed configuration has to be passed on to them.
     pub hooks: Arc<ConfiguredHooks>,
     /// What controllers run: those commands, and the reading of the final logs of failed clones.
-    pub last_words: Arc<LastWordsHooks>,
+    pub final_logs: Arc<FinalLogsHooks>,
     /// It is on wherever the journal is.
     pub recorder: Option<Arc<Recorder>>,
     /// With `--dry-run`, requests are printed instead of sent.
@@ -76,7 +76,7 @@ impl Session {
         let limits = RecordingLimits::new(retention.days, retention.megabytes);
         let recorder = |folder| Arc::new(Recorder::new(folder, &config.api_url.to_string(), &author.run, limits));
         let recorder = folder.as_deref().map(recorder);
-        let last_words = Arc::new(LastWordsHooks::new(Arc::clone(&hooks), recorder.clone()));
+        let final_logs = Arc::new(FinalLogsHooks::new(Arc::clone(&hooks), recorder.clone()));
         let journal_writer = folder.map(|folder| Arc::new(JournalWriter::new(&folder, author)));
         let command_flags = ClusterFlags::new(global, &config);
         let dry_run = global.dry_run;
@@ -87,7 +87,7 @@ impl Session {
             client,
             cloud,
             hooks,
-            last_words,
+            final_logs,
             recorder,
             dry_run,
             command_flags,
@@ -116,7 +116,7 @@ impl Session {
     }
 
     pub fn observer_of(&self, spec: &Arc<ClusterSpec>, selection: MetricSelection) -> ClusterObserver {
-        ClusterObserver::new(self.client.clone(), self.last_words.clone(), Arc::clone(spec), selection)
+        ClusterObserver::new(self.client.clone(), self.final_logs.clone(), Arc::clone(spec), selection)
     }
 
     /// Reads the selected cluster with what tells sick droplets from others.
@@ -133,7 +133,7 @@ impl Session {
         let has_forecast = policy.forecast != ForecastMode::Off;
         let controller = ClusterController::new(
             self.client.clone(),
-            self.last_words.clone(),
+            self.final_logs.clone(),
             spec,
             policy,
             &metrics,

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::config::NotifyEvent;
-use crate::control::next::{Next, Obstacle};
+use crate::control::next::{BlockReason, Next};
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{
@@ -238,7 +238,7 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
         }
     }
     // Only the plan of an operation knows these.
-    if let Some(Next::Blocked(Obstacle::Refused(Some(_), refusal))) = cluster.outlook()
+    if let Some(Next::Blocked(BlockReason::Refused(Some(_), refusal))) = cluster.outlook()
         && refusal.needs_attention()
     {
         add(NotifyEvent::CannotScale, None, cluster.explain(&refusal));

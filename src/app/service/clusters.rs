@@ -147,7 +147,7 @@ impl<'a> Clusters<'a> {
             live: Some(Arc::new(config.ssh.clone())),
             ..Setup::new(vec![setup], random_nonces())
         };
-        let handle = worker::start(Arc::clone(&session.client), session.last_words.clone(), setup);
+        let handle = worker::start(Arc::clone(&session.client), session.final_logs.clone(), setup);
         if self.console.format == OutputFormat::Json {
             tokio::spawn(documents::print(Arc::clone(config), handle.state.clone(), self.console));
         }
@@ -156,7 +156,7 @@ impl<'a> Clusters<'a> {
             let sources = (
                 Arc::new(config.ssh.clone()) as _,
                 Arc::new(session.client.clock().clone()) as _,
-                session.last_words.clone() as _,
+                session.final_logs.clone() as _,
             );
             record_live(Arc::clone(recorder), handle.state.clone(), sources)
         });

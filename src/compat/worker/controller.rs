@@ -95,7 +95,7 @@ impl<C: Cloud> Controller<C> {
         self.0.start_round(&evaluation.observation).await;
         let act = async |stop| {
             let driver = Driver::new(&mut self.0, &|_| {}, report, stop);
-            driver.knowing(Some(Arc::clone(&evaluation.observation))).pursue(&evaluation.goal()).await.1.pop()
+            driver.with_observation(Some(Arc::clone(&evaluation.observation))).pursue(&evaluation.goal()).await.1.pop()
         };
         cancelled_by(stop, act).await
     }

@@ -15,7 +15,7 @@ pub(crate) enum Next {
     Do(NextOperation),
     /// Something has to end first, and does so without help.
     Wait(Delay),
-    Blocked(Obstacle),
+    Blocked(BlockReason),
     /// There is nothing to do.
     Done,
 }
@@ -58,7 +58,7 @@ pub(crate) enum Delay {
 
 /// Why a goal cannot go on.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Obstacle {
+pub(crate) enum BlockReason {
     /// The next operation, if it is known, would be refused.
     Refused(Option<Operation>, Refusal),
     /// A worker is not removed without help.
@@ -67,13 +67,13 @@ pub(crate) enum Obstacle {
     Release(Blockage),
 }
 
-impl From<Refusal> for Obstacle {
+impl From<Refusal> for BlockReason {
     fn from(refusal: Refusal) -> Self {
         Self::Refused(None, refusal)
     }
 }
 
-impl fmt::Display for Obstacle {
+impl fmt::Display for BlockReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Refused(_, refusal) => refusal.fmt(f),
@@ -100,10 +100,10 @@ impl Next {
             Self::Do(next) => {
                 next.operation.kind().is_recovery().then(|| format!("Next: {}", self.describe(situation)))
             }
-            Self::Wait(Delay::HealthChecks(_)) | Self::Blocked(Obstacle::Refused(Some(_), _)) => {
+            Self::Wait(Delay::HealthChecks(_)) | Self::Blocked(BlockReason::Refused(Some(_), _)) => {
                 Some(self.describe(situation))
             }
-            Self::Blocked(Obstacle::Refused(None, refusal)) => refusal.describe_leavers(situation.observation),
+            Self::Blocked(BlockReason::Refused(None, refusal)) => refusal.describe_leavers(situation.observation),
             Self::Wait(_) | Self::Blocked(_) | Self::Done => None,
         }
     }
@@ -121,12 +121,12 @@ impl Next {
             Self::Wait(Delay::HealthChecks(ids)) => format!("Waiting for `clone.check` on {}", names(ids)),
             Self::Wait(Delay::Jobs(ids)) => format!("Waiting for the jobs on {}", names(ids)),
             Self::Wait(Delay::Release(waiting)) => NextStep::Wait(waiting.clone()).describe(observation, spec),
-            Self::Blocked(Obstacle::Release(blockage)) => format!("The release is blocked: {blockage}"),
-            Self::Blocked(Obstacle::Refused(Some(operation), refusal)) => {
+            Self::Blocked(BlockReason::Release(blockage)) => format!("The release is blocked: {blockage}"),
+            Self::Blocked(BlockReason::Refused(Some(operation), refusal)) => {
                 format!("{} is refused: {}", operation.kind().name, refusal.explain(observation))
             }
-            Self::Blocked(Obstacle::Refused(None, refusal)) => format!("Blocked: {}", refusal.explain(observation)),
-            Self::Blocked(obstacle) => format!("Blocked: {obstacle}"),
+            Self::Blocked(BlockReason::Refused(None, refusal)) => format!("Blocked: {}", refusal.explain(observation)),
+            Self::Blocked(reason) => format!("Blocked: {reason}"),
             Self::Done => "Nothing to do".to_owned(),
         }
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::finish::{self, ask_workers, clones_to_drain, recovery};
-use super::{Attempts, Delay, Next, NextOperation, Obstacle, Situation, release};
+use super::{Attempts, BlockReason, Delay, Next, NextOperation, Situation, release};
 use crate::control::scaling::{Change, Operation, Plan, Selection};
 use crate::io::cloud::ApiRequest;
 use crate::model::cluster::{DropletId, Member, Observation, OperationTag, short_list};
@@ -18,7 +18,7 @@ pub(super) fn next(decision: &Arc<Decision>, situation: Situation<'_>, attempts:
         let is_removal = operation.kind().direction == ScalingAction::Down;
         situation.wait_for_checks().filter(|_| is_removal).unwrap_or_else(|| situation.attempt(operation))
     });
-    let answer = due.or_else(|| ask_workers(situation, attempts)).or_else(|| held_back(decision));
+    let answer = due.or_else(|| ask_workers(situation, attempts)).or_else(|| blocked_change(decision));
     answer.unwrap_or_else(|| under_way(situation))
 }
 
@@ -28,7 +28,7 @@ pub(crate) fn outlook(decision: &Arc<Decision>, situation: Situation<'_>) -> Nex
 }
 
 /// Says why the change that the metrics ask for is not made. There is none to make at the minimum, for example.
-fn held_back(decision: &Decision) -> Option<Next> {
+fn blocked_change(decision: &Decision) -> Option<Next> {
     let refusals = &decision.blocked_by;
     let needs_person = |refusal: &&Refusal| {
         refusal.needs_attention()
@@ -50,7 +50,7 @@ fn under_way(situation: Situation<'_>) -> Next {
     let answers = [release::next(None, situation), finish::next(&droplets, situation)];
     match answers.into_iter().find(|answer| *answer != Next::Done) {
         // It was not due.
-        Some(Next::Do(_) | Next::Blocked(Obstacle::Refused(Some(_), _))) => {
+        Some(Next::Do(_) | Next::Blocked(BlockReason::Refused(Some(_), _))) => {
             let refusal = Refusal::of_pause_or_backoff(observation, spec).next();
             refusal.map_or(Next::Done, |refusal| Next::Wait(Delay::Autoscaling(refusal)))
         }
@@ -109,7 +109,7 @@ fn can_scale_up(situation: Situation<'_>) -> bool {
 /// Plans what one round would do if every finishing clone turned out to be idle.
 pub(crate) fn plan_dry_run(decision: &Arc<Decision>, situation: Situation<'_>) -> Option<Result<Plan, Refusal>> {
     let plan = |situation: Situation<'_>| match next(decision, situation, &Attempts::default()) {
-        Next::Do(NextOperation { operation, .. }) | Next::Blocked(Obstacle::Refused(Some(operation), _)) => {
+        Next::Do(NextOperation { operation, .. }) | Next::Blocked(BlockReason::Refused(Some(operation), _)) => {
             Some(situation.plan(&operation))
         }
         Next::Wait(_) | Next::Blocked(_) | Next::Done => None,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Attempts, Delay, Next, NextOperation, Obstacle, Situation};
+use super::{Attempts, BlockReason, Delay, Next, NextOperation, Situation};
 use crate::control::scaling::{Change, Operation, OperationKind, has_unfinished, unfinished_clones};
 use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, Stage};
 use crate::model::findings::{Finding, FindingKind, findings};
@@ -60,7 +60,7 @@ pub(super) fn next(droplets: &[DropletId], situation: Situation<'_>) -> Next {
         matches!(finding.kind, FindingKind::NotDrained(_)) && finding.droplet.is_some_and(|id| finishing.contains(&id))
     };
     match findings(observation, spec, policy).into_iter().find(is_stuck) {
-        Some(finding) => Next::Blocked(Obstacle::NotDrained(finding)),
+        Some(finding) => Next::Blocked(BlockReason::NotDrained(finding)),
         None if finishing.is_empty() => Next::Wait(Delay::Creation(created)),
         None => Next::Wait(Delay::Jobs(finishing)),
     }

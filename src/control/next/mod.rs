@@ -13,7 +13,7 @@ mod request;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use answer::{Delay, Next, NextOperation, Obstacle};
+pub(crate) use answer::{BlockReason, Delay, Next, NextOperation};
 pub(crate) use autoscale::{decided_change, due_operation, outlook, plan_dry_run, release_operation};
 pub(crate) use finish::clones_to_drain;
 pub(crate) use idle::awaited_clones;
@@ -116,7 +116,7 @@ impl Goal {
     pub fn is_ended_at(&self, answer: &Next) -> bool {
         match answer {
             Next::Done => true,
-            Next::Do(_) | Next::Wait(Delay::DrainCommand(_)) | Next::Blocked(Obstacle::Refused(Some(_), _)) => false,
+            Next::Do(_) | Next::Wait(Delay::DrainCommand(_)) | Next::Blocked(BlockReason::Refused(Some(_), _)) => false,
             Next::Wait(_) | Next::Blocked(_) => matches!(self, Self::Autoscale(_)),
         }
     }
@@ -142,7 +142,7 @@ impl Situation<'_> {
     fn attempt(self, operation: Operation) -> Next {
         match self.plan(&operation) {
             Ok(_) => Next::Do(operation.into()),
-            Err(refusal) => Next::Blocked(Obstacle::Refused(Some(operation), refusal)),
+            Err(refusal) => Next::Blocked(BlockReason::Refused(Some(operation), refusal)),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Starts a release and follows it. `release::next_step` decides, and this turns its steps into operations.
 
 use super::finish::recovery;
-use super::{Delay, Next, NextOperation, Obstacle, Situation};
+use super::{BlockReason, Delay, Next, NextOperation, Situation};
 use crate::control::scaling::{Change, Operation};
 use crate::model::cluster::{Observation, Verdict};
 use crate::model::release::{Deployment, NextStep, ReleaseStart, Rollout, StepAction, next_step};
@@ -32,7 +32,7 @@ pub(super) fn next(wanted: Option<&Deployment>, situation: Situation<'_>) -> Nex
             })
         }),
         NextStep::Wait(waiting) => Next::Wait(Delay::Release(waiting)),
-        NextStep::Blocked(blockage) => Next::Blocked(Obstacle::Release(blockage)),
+        NextStep::Blocked(blockage) => Next::Blocked(BlockReason::Release(blockage)),
         NextStep::Ended => Next::Done,
     }
 }

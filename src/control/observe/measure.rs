@@ -150,7 +150,7 @@ impl ClusterObserver {
                 .insert(Metric::Errors, Reading { value: newest.error_share() * 100.0, at: newest.at });
         }
         observation.history = self.calculate_load(observation);
-        self.fill_in_own_metrics(observation);
+        self.fill_in_custom_metrics(observation);
         if self.selection.has_forecast {
             self.update_requests(now);
             observation.requests = Arc::clone(&self.requests);

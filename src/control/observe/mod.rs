@@ -54,7 +54,7 @@ use resolve::NameCache;
 pub use resolve::find_image;
 pub use samples::Samples;
 use schedule::FetchSchedule;
-use trial::TrialReader;
+use trial::CanaryReader;
 pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
 
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
@@ -103,8 +103,8 @@ pub(crate) struct ClusterObserver {
     missing_preparation_tag: Option<String>,
     /// Whether the last health checks named none of the droplets.
     is_health_unknown: bool,
-    trial: TrialReader,
-    own: Vec<own::OwnReader>,
+    trial: CanaryReader,
+    own: Vec<own::CustomMetricReader>,
 }
 
 impl ClusterObserver {
@@ -134,7 +134,7 @@ impl ClusterObserver {
             missing_preparation_tag: None,
             is_health_unknown: false,
             own: Vec::new(),
-            trial: TrialReader::default(),
+            trial: CanaryReader::default(),
             selection,
         }
     }
@@ -227,7 +227,7 @@ impl ClusterObserver {
             let mut observation = self.read().await?;
             Box::pin(self.run_own_checks(&mut observation)).await;
             // The checks can take long, and the decision needs current values.
-            Box::pin(self.read_own_metrics(observation.at)).await;
+            Box::pin(self.read_custom_metrics(observation.at)).await;
             self.measure(observation).await
         })
     }

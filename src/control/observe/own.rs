@@ -19,7 +19,7 @@ use crate::util::sort::Sort;
 const MAX_PAST_SAMPLES: u32 = 3000;
 
 /// One of the user's metrics, with its last result.
-pub(super) struct OwnReader {
+pub(super) struct CustomMetricReader {
     metric: Metric,
     source: Arc<dyn SampleSource>,
     last: Option<(Timestamp, Result<SourceValue, SourceError>)>,
@@ -35,20 +35,21 @@ fn is_reliable(result: &Result<SourceValue, SourceError>) -> bool {
 
 impl ClusterObserver {
     /// Reads these metrics, too.
-    pub(crate) fn with_own_metrics(self, origins: &BTreeMap<Metric, MetricOrigin>) -> Self {
+    pub(crate) fn with_custom_metrics(self, origins: &BTreeMap<Metric, MetricOrigin>) -> Self {
         let reader = |(metric, origin): (&Metric, _)| {
             let source = sources::open(*metric, origin, Arc::clone(&self.hooks));
-            OwnReader { metric: *metric, source, last: None, known_range: Duration::ZERO, gap_until: None }
+            CustomMetricReader { metric: *metric, source, last: None, known_range: Duration::ZERO, gap_until: None }
         };
         Self { own: origins.iter().map(reader).collect(), ..self }
     }
 
     /// Asks the sources. Refreshes during an operation come too often for that.
-    pub(super) async fn read_own_metrics(&mut self, now: Timestamp) {
+    pub(super) async fn read_custom_metrics(&mut self, now: Timestamp) {
         let timing = &self.spec.timing;
         let range = self.selection.range.max(schedule::decision_range(timing));
-        let is_due =
-            |reader: &&mut OwnReader| reader.last.as_ref().is_none_or(|(at, _)| elapsed(*at, now) >= timing.poll / 2);
+        let is_due = |reader: &&mut CustomMetricReader| {
+            reader.last.as_ref().is_none_or(|(at, _)| elapsed(*at, now) >= timing.poll / 2)
+        };
         let reads = self.own.iter_mut().filter(is_due).map(|reader| async move {
             let result = reader.source.current().await;
             let mut samples = Vec::new();
@@ -71,11 +72,11 @@ impl ClusterObserver {
     }
 
     /// Adds the metrics whose last reading has succeeded. The others are unknown at once, whatever was known before.
-    pub(super) fn fill_in_own_metrics(&self, observation: &mut Observation) {
+    pub(super) fn fill_in_custom_metrics(&self, observation: &mut Observation) {
         // The length of a queue is known even if no worker passes its check.
         let suspects = observation.mass_failure().filter(|_| observation.is_check_suspect());
         let serving = suspects.map_or_else(|| observation.serving().count(), |all| all.checked) as f64;
-        for OwnReader { metric, last, gap_until, .. } in &self.own {
+        for CustomMetricReader { metric, last, gap_until, .. } in &self.own {
             let Some((at, result)) = last else { continue };
             let error = result.as_ref().map_or_else(|error| Some(error.to_string()), |it| it.warning.clone());
             let is_complete = error.is_none();

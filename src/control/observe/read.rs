@@ -66,7 +66,7 @@ impl ClusterObserver {
         Box::pin(async move {
             self.names = self.names.fork();
             // Going back must work while the trial cannot be read.
-            let (mut observation, _) = self.read_with_trial().await?;
+            let (mut observation, _) = self.read_with_canary().await?;
             let cloud = &*self.cloud;
             let (sizes, images, droplets) =
                 future::join3(cloud.sizes(), cloud.private_images(), cloud.all_droplets()).await;
@@ -87,13 +87,13 @@ impl ClusterObserver {
     /// count, and a running release is blocked.
     pub fn read_with_health(&mut self) -> BoxFuture<'_, Result<Observation, CloudError>> {
         Box::pin(async move {
-            let (observation, trial) = self.read_with_trial().await?;
+            let (observation, trial) = self.read_with_canary().await?;
             trial.map(|()| observation)
         })
     }
 
     /// Like [`Self::read_with_health`], but returns a temporary error of the trial beside the observation.
-    async fn read_with_trial(&mut self) -> Result<(Observation, Result<(), CloudError>), CloudError> {
+    async fn read_with_canary(&mut self) -> Result<(Observation, Result<(), CloudError>), CloudError> {
         let mut observation = self.read().await?;
         Box::pin(self.run_own_checks(&mut observation)).await;
         if let Some(balancer) = &observation.load_balancer {

@@ -55,7 +55,7 @@ impl Unread {
 
 /// Reads a trial only when there can be something new.
 #[derive(Debug, Clone, Default)]
-pub struct TrialReader {
+pub struct CanaryReader {
     /// The start of the release and the responses before it, once they are complete.
     baseline: Option<(Timestamp, Vec<Responses>)>,
     last: Option<(Timestamp, Judged, Trial)>,
@@ -66,7 +66,7 @@ pub struct TrialReader {
 /// The release, whether it is judged, and its new droplets.
 type Judged = (u32, bool, BTreeSet<DropletId>);
 
-impl TrialReader {
+impl CanaryReader {
     /// Adds the trial to an observation. There is none without a release, and while it adds or removes droplets. Response times
     /// that lastingly cannot be read are left out, and are added as a problem.
     pub async fn fill_in(

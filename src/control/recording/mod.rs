@@ -1,12 +1,12 @@
 //! Keeps what is known about droplets beyond their deletion. Nothing that scales reads it.
 //!
 //! `entry` is the format, `files` says where it is and for how long, and `writer` appends to it from its own thread. `watch` turns
-//! the worker's state into entries, `sampling` adds live samples, and `last_words` the logs of failed clones. `reader` collects
+//! the worker's state into entries, `sampling` adds live samples, and `final_logs` the logs of failed clones. `reader` collects
 //! the entries of a period, `owner` leaves out those of other accounts, and `replay` arranges them for the screen.
 
 mod entry;
 mod files;
-mod last_words;
+mod final_logs;
 mod owner;
 mod reader;
 mod replay;
@@ -14,10 +14,10 @@ mod sampling;
 mod watch;
 mod writer;
 
-pub use entry::{LaneState, LastWords, RecordedDroplet, RecordedEvent};
+pub use entry::{FinalLogs, LaneState, RecordedDroplet, RecordedEvent};
 pub(crate) use files::count_accounts;
 pub use files::{RecordingKey, RecordingLimits};
-pub(crate) use last_words::LastWordsHooks;
+pub(crate) use final_logs::FinalLogsHooks;
 pub use reader::{RecordedPeriod, read_live};
 pub use replay::{Lane, Playback};
 pub use sampling::{LiveRecorder, RecentAnomalies, record_live};

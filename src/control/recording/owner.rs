@@ -1,12 +1,12 @@
 //! Finds out which account a file belongs to. Clusters of different accounts can have the same name, and the account is missing if the token may not read
-//! it, and in the last words of 0.3.0. But the ID of a droplet is unique, and a file has the droplets of only one cluster.
+//! it, and in the final logs of 0.3.0. But the ID of a droplet is unique, and a file has the droplets of only one cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use super::entry::RecordedEntry;
 use super::files::{RecordedFile, RecordingKey};
-use super::reader::{DROPLET, LAST_WORDS, read_lines};
+use super::reader::{DROPLET, FINAL_LOGS, read_lines};
 
 /// What is known to belong to the reader's cluster.
 #[derive(Debug, Default)]
@@ -46,9 +46,9 @@ impl OwnDroplets {
     fn search(&mut self, file: &RecordedFile) {
         let (offset, ids) = self.searched.entry(file.path.clone()).or_default();
         *offset = read_lines(&file.path, *offset, |line| {
-            match (line.starts_with(DROPLET) || line.starts_with(LAST_WORDS)).then(|| serde_json::from_slice(line)) {
+            match (line.starts_with(DROPLET) || line.starts_with(FINAL_LOGS)).then(|| serde_json::from_slice(line)) {
                 Some(Ok(RecordedEntry::Droplet(droplet))) => _ = ids.insert(droplet.id),
-                Some(Ok(RecordedEntry::LastWords(words))) => ids.extend(words.base.into_iter().chain([words.droplet])),
+                Some(Ok(RecordedEntry::FinalLogs(words))) => ids.extend(words.base.into_iter().chain([words.droplet])),
                 _ => {}
             }
         });

@@ -6,7 +6,7 @@ use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::entry::{LastWords, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, time};
+use super::entry::{FinalLogs, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, time};
 use super::files::{self, RecordingKey};
 use super::owner::OwnDroplets;
 use crate::io::live::{LiveBatch, LiveSample, LiveUpdate, StoredSample};
@@ -21,7 +21,7 @@ const MAX_FILE_BYTES: u64 = 200_000_000;
 
 const LIVE: &[u8] = br#"{"live":"#;
 pub(super) const DROPLET: &[u8] = br#"{"droplet":"#;
-pub(super) const LAST_WORDS: &[u8] = br#"{"last_words":"#;
+pub(super) const FINAL_LOGS: &[u8] = br#"{"last_words":"#;
 
 /// The lines that only charts need.
 const FOR_CHARTS: [&[u8]; 2] = [br#"{"metrics":"#, br#"{"seen":"#];
@@ -34,7 +34,7 @@ pub struct RecordedPeriod {
     pub(super) metrics: BTreeMap<(u64, Metric), Series>,
     /// Each with the run that has recorded it.
     pub events: Vec<(Arc<str>, RecordedEvent)>,
-    pub last_words: Vec<LastWords>,
+    pub final_logs: Vec<FinalLogs>,
     /// The lines that cannot be read.
     pub damaged: usize,
     /// The files that are too long to be read.
@@ -47,7 +47,7 @@ pub struct RecordedPeriod {
 }
 
 impl RecordedPeriod {
-    /// Returns one that only reads droplets, events and last words.
+    /// Returns one that only reads droplets, events and final logs.
     pub(crate) fn without_charts() -> Self {
         Self { skips_charts: true, ..Self::default() }
     }
@@ -93,7 +93,7 @@ impl RecordedPeriod {
                 }
             }
             Ok(RecordedEntry::Event(event)) => self.events.push((Arc::clone(run), event)),
-            Ok(RecordedEntry::LastWords(words)) => self.last_words.push(words),
+            Ok(RecordedEntry::FinalLogs(words)) => self.final_logs.push(words),
             Ok(RecordedEntry::Live(..)) => {}
             // A later version may have written it.
             Err(error) if error.is_data() => {}

@@ -1,6 +1,6 @@
 //! Writes and deletes the tags of a release. The cluster is locked.
 
-use super::result::Stop;
+use super::result::OperationError;
 use super::run::DropletWork;
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
@@ -23,7 +23,7 @@ pub async fn write_release(
     release: &Release,
     record: &ReleaseRecord,
     observation: &Observation,
-) -> Result<u32, Stop> {
+) -> Result<u32, OperationError> {
     let (run, prefix) = (work.run, &work.run.spec.clone_prefix);
     let base = observation.require_base(&run.spec).map_err(Refusal::from)?.droplet.id;
     let tags = delete_abandoned(work, observation).await?;
@@ -55,7 +55,7 @@ pub async fn write_release(
 }
 
 /// Adds to the record how long the release took.
-pub async fn record_end(work: &DropletWork<'_>, record: &ReleaseRecord, base: DropletId) -> Result<(), Stop> {
+pub async fn record_end(work: &DropletWork<'_>, record: &ReleaseRecord, base: DropletId) -> Result<(), OperationError> {
     if record.minutes.is_none() {
         let minutes = elapsed(record.at, work.run.cloud.clock().now()).as_secs().div_ceil(60).try_into().ok();
         work.tag(&ReleaseRecord { minutes, ..record.clone() }.tag(&work.run.spec.clone_prefix), base).await?;
@@ -65,7 +65,7 @@ pub async fn record_end(work: &DropletWork<'_>, record: &ReleaseRecord, base: Dr
 }
 
 /// Deletes the tags that only a running release needs. The release itself stays.
-pub async fn end_release(work: &DropletWork<'_>, observation: &Observation) -> Result<(), Stop> {
+pub async fn end_release(work: &DropletWork<'_>, observation: &Observation) -> Result<(), OperationError> {
     let spec = &work.run.spec;
     let mut tags = delete_abandoned(work, observation).await?;
     unpair(work, observation, |_, _| true).await?;
@@ -84,7 +84,7 @@ pub async fn unpair(
     work: &DropletWork<'_>,
     observation: &Observation,
     is_wanted: impl Fn(DropletId, DropletId) -> bool,
-) -> Result<(), Stop> {
+) -> Result<(), OperationError> {
     for new in observation.members.iter().map(|member| &member.droplet) {
         for tag in &new.tags {
             if parse_replaces(tag).is_some_and(|(old, _)| is_wanted(new.id, old)) {
@@ -97,7 +97,10 @@ pub async fn unpair(
 
 /// Deletes what an interrupted step has written for a release that never counted. Returns the other tags of the cluster's droplets,
 /// and those that no droplet has.
-async fn delete_abandoned(work: &DropletWork<'_>, observation: &Observation) -> Result<Vec<AccountTag>, Stop> {
+async fn delete_abandoned(
+    work: &DropletWork<'_>,
+    observation: &Observation,
+) -> Result<Vec<AccountTag>, OperationError> {
     let (prefix, current) = (&work.run.spec.clone_prefix, observation.release.as_ref().map(|release| release.number));
     let mut others = Vec::new();
     for tag in work.read(|| work.run.cloud.tags()).await?.unwrap_or_default() {

@@ -15,7 +15,7 @@ pub(super) const HOW_TO_PUT_BACK: &str = "The droplet may be out of service unti
 
 /// The reason why the work on a clone, or a whole operation, ended early.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Stop {
+pub(crate) enum OperationError {
     /// On purpose. Nothing of it remains.
     Refused(Refusal),
     Failed {
@@ -26,7 +26,7 @@ pub(crate) enum Stop {
     },
 }
 
-impl Stop {
+impl OperationError {
     pub fn failed(class: FailureClass, text: impl Into<String>) -> Self {
         Self::Failed { class, text: text.into() }
     }
@@ -47,13 +47,13 @@ impl Stop {
     }
 }
 
-impl From<Refusal> for Stop {
+impl From<Refusal> for OperationError {
     fn from(refusal: Refusal) -> Self {
         Self::Refused(refusal)
     }
 }
 
-impl From<CloudError> for Stop {
+impl From<CloudError> for OperationError {
     fn from(error: CloudError) -> Self {
         Self::Failed { class: error.failure_class(), text: error.explain() }
     }
@@ -61,14 +61,14 @@ impl From<CloudError> for Stop {
 
 /// What an operation achieved on a droplet. The kinds of operations have the words for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Achievement {
+pub(super) struct ResultText {
     /// The text after the name of one droplet, and after several names.
     texts: [&'static str; 2],
     /// False if there is still something to do.
     is_complete: bool,
 }
 
-impl Achievement {
+impl ResultText {
     pub const fn new(texts: [&'static str; 2]) -> Self {
         Self { texts, is_complete: true }
     }
@@ -88,7 +88,7 @@ impl Achievement {
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Done {
     name: String,
-    what: Achievement,
+    what: ResultText,
     /// The droplet's version, in a release.
     version: Option<String>,
     /// Set if there is more to say than for the other droplets.
@@ -96,13 +96,13 @@ pub(super) struct Done {
 }
 
 impl Done {
-    pub fn new(name: &str, what: Achievement) -> Self {
+    pub fn new(name: &str, what: ResultText) -> Self {
         Self { name: name.to_owned(), what, version: None, remark: None }
     }
 
     /// Something that was done to the cluster.
     pub fn sentence(text: String) -> Self {
-        Self { name: text, what: Achievement::new([""; 2]), version: None, remark: None }
+        Self { name: text, what: ResultText::new([""; 2]), version: None, remark: None }
     }
 
     /// Adds the droplet's version.
@@ -114,7 +114,7 @@ impl Done {
         self.remark.is_some()
     }
 
-    pub fn is(&self, what: Achievement) -> bool {
+    pub fn is(&self, what: ResultText) -> bool {
         self.what == what
     }
 
@@ -134,7 +134,7 @@ impl Done {
 }
 
 /// The result of the work on one droplet.
-pub(super) type DropletResult = Result<Done, Stop>;
+pub(super) type DropletResult = Result<Done, OperationError>;
 
 /// The result for a droplet or for an operation on several droplets: it is done only if everything is.
 pub(super) fn summarize<'a>(results: impl IntoIterator<Item = &'a DropletResult>) -> Outcome {
@@ -151,8 +151,8 @@ pub(super) fn summarize<'a>(results: impl IntoIterator<Item = &'a DropletResult>
             }
             Ok(done) => done.text(),
             Err(stop) => {
-                is_refused |= matches!(stop, Stop::Refused(_));
-                is_failed |= matches!(stop, Stop::Failed { .. });
+                is_refused |= matches!(stop, OperationError::Refused(_));
+                is_failed |= matches!(stop, OperationError::Failed { .. });
                 stop.text()
             }
         };
@@ -176,8 +176,8 @@ mod tests {
 
     #[test]
     fn a_summary_says_what_was_done_and_what_was_not() {
-        const SERVING: Achievement = Achievement::new(["is serving", "are serving"]);
-        const REMOVED: Achievement = Achievement::new(["was removed", "were removed"]);
+        const SERVING: ResultText = ResultText::new(["is serving", "are serving"]);
+        const REMOVED: ResultText = ResultText::new(["was removed", "were removed"]);
         let (serving, removed) = (|name| Ok(Done::new(name, SERVING)), |name| Ok(Done::new(name, REMOVED)));
         assert_eq!(summarize(&[serving("web001")]), Outcome::Done("web001 is serving".to_owned()));
         let done = [serving("web001"), removed("web003"), serving("web002")];
@@ -186,7 +186,7 @@ mod tests {
         let partly = [removed("web003"), refused()];
         let text = "web003 was removed; the minimum of 2 serving droplets is reached";
         assert_eq!(summarize(&partly), Outcome::Refused(text.to_owned()));
-        let failed = || Err(Stop::failed(FailureClass::Api, "the API failed"));
+        let failed = || Err(OperationError::failed(FailureClass::Api, "the API failed"));
         let remark = Some("its health is unknown".to_owned());
         let failures = [refused(), failed(), failed(), Ok(Done::new("web004", SERVING).and(remark))];
         let text =

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use futures::future::BoxFuture;
 use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 
-use super::result::{Done, DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, Stop, summarize};
+use super::result::{Done, DropletResult, HOW_TO_FINISH, HOW_TO_PUT_BACK, OperationError, summarize};
 use super::run::{BackoffScope, OutputRecorder, Reader, Reporter, Run, lock};
 use super::{CloneProgress, Operation, OperationState};
 use crate::control::observe::ClusterObserver;
@@ -96,7 +96,7 @@ impl ClusterScaler {
             cloud,
             spec: Arc::clone(&self.spec),
             policy: Arc::clone(&self.policy),
-            terms: operation.terms(),
+            options: operation.options(),
             operation,
             nonce,
             health_checks: AsyncMutex::default(),
@@ -106,7 +106,7 @@ impl ClusterScaler {
             record_tag: OnceLock::new(),
             needs_clones: OnceLock::new(),
             release_result: OnceLock::new(),
-            remains: Mutex::default(),
+            leftovers: Mutex::default(),
             state: Mutex::new(state),
             report,
             record_output: self.record_output.clone(),
@@ -117,7 +117,7 @@ impl ClusterScaler {
     /// Ends an operation: deletes marker and scaling record if it changed nothing, releases the lock, and reports the outcome. It waits for
     /// no late response, since the program may have to stop.
     async fn finish(&self, run: &Run, results: Vec<DropletResult>) -> OperationState {
-        if lock(&run.remains).is_empty() {
+        if lock(&run.leftovers).is_empty() {
             let marker = run.marker.get().map(|marker| marker.tag(&run.spec.clone_prefix));
             for tag in marker.iter().chain(run.record_tag.get()) {
                 run.attempt(run.cloud.delete_tag(tag)).await;
@@ -143,22 +143,22 @@ async fn conclude(run: &Run, results: &[DropletResult]) {
     }
 }
 
-fn interrupted(run: &Run) -> Stop {
-    let advice = match (run.operation.kind().is_scaling, lock(&run.remains).is_empty()) {
+fn interrupted(run: &Run) -> OperationError {
+    let advice = match (run.operation.kind().is_scaling, lock(&run.leftovers).is_empty()) {
         (true, _) => HOW_TO_FINISH,
         (false, false) => HOW_TO_PUT_BACK,
         (false, true) => "Run it again",
     };
-    Stop::failed(FailureClass::Api, "interrupted").and(advice)
+    OperationError::failed(FailureClass::Api, "interrupted").and(advice)
 }
 
 /// Writes a backoff after a failure, and deletes it after a success. A release has its own, so that it never delays scaling.
 async fn update_backoff(run: &Run, results: &[DropletResult]) {
-    let is_own = run.terms.backoff == BackoffScope::Release;
+    let is_own = run.options.backoff == BackoffScope::Release;
     let failure = results.iter().find_map(|result| match result {
-        Err(Stop::Failed { class, .. }) => Some(*class),
+        Err(OperationError::Failed { class, .. }) => Some(*class),
         // The same step may be chosen again, and must not be refused in silence for ever.
-        Err(Stop::Refused(Refusal::NotRemovable { .. })) if is_own => Some(FailureClass::Changed),
+        Err(OperationError::Refused(Refusal::NotRemovable { .. })) if is_own => Some(FailureClass::Changed),
         _ => None,
     });
     let has_succeeded = results.iter().any(|result| result.as_ref().is_ok_and(Done::is_complete));

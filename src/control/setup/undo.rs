@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future;
 
 use crate::control::observe::{ClusterObserver, MetricSelection};
-use crate::control::scaling::{Lease, Nonces, Stop};
+use crate::control::scaling::{Lease, Nonces, OperationError};
 use crate::io::cloud::{CloudError, CloudErrorKind, ConsistentCloud, DynCloud, TagSummary};
 use crate::io::hook::Hooks;
 use crate::model::cluster::{
@@ -170,11 +170,11 @@ impl TagRemoval {
     }
 }
 
-impl From<Stop> for UndoError {
-    fn from(stop: Stop) -> Self {
+impl From<OperationError> for UndoError {
+    fn from(stop: OperationError) -> Self {
         match stop {
-            Stop::Refused(refusal) => Self::Refused(refusal),
-            Stop::Failed { text, .. } => Self::Failed(text),
+            OperationError::Refused(refusal) => Self::Refused(refusal),
+            OperationError::Failed { text, .. } => Self::Failed(text),
         }
     }
 }

@@ -83,7 +83,7 @@ impl ClusterController {
             has_forecast: policy.forecast != ForecastMode::Off,
         };
         let observer = ClusterObserver::new(Arc::clone(&cloud), hooks, Arc::clone(&spec), selection)
-            .with_own_metrics(&policy.own_metrics);
+            .with_custom_metrics(&policy.own_metrics);
         let journal = Journal::new(&spec.name, cloud.clock().clone(), None);
         let mut controller = Self {
             spec,

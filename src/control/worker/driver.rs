@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::ClusterController;
-use crate::control::next::{Attempts, Delay, Goal, Next, NextOperation, Obstacle, Situation, next};
+use crate::control::next::{Attempts, BlockReason, Delay, Goal, Next, NextOperation, Situation, next};
 use crate::control::scaling::{OperationState, Outcome, Reporter};
 use crate::io::cloud::CloudError;
 use crate::model::cluster::{Nonce, Observation};
@@ -35,13 +35,13 @@ const DRAIN_PATIENCE: Duration = Duration::from_secs(30);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Receives what the driver does and waits for.
-pub(crate) type Say<'a> = &'a (dyn Fn(&str) + Sync);
+pub(crate) type MessageSink<'a> = &'a (dyn Fn(&str) + Sync);
 
 /// Why a goal was not reached.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Halt {
+pub(crate) enum DriverError {
     /// Waiting would not help.
-    Blocked(Box<Obstacle>),
+    Blocked(Box<BlockReason>),
     /// There was no progress for too long, for this reason.
     GaveUp(String),
     Unauthorized(CloudError),
@@ -56,7 +56,7 @@ pub(crate) enum Halt {
 /// Pursues goals on one cluster, one after another.
 pub(crate) struct Driver<'a> {
     pub(super) controller: &'a mut ClusterController,
-    pub(super) say: Say<'a>,
+    pub(super) say: MessageSink<'a>,
     report: Reporter,
     stop: CancellationToken,
     /// The cluster as it was last known.
@@ -67,7 +67,7 @@ pub(crate) struct Driver<'a> {
     /// The lock of the last operation, which lists may still show.
     own_lock: Option<Nonce>,
     /// What the last message was about, and its time.
-    said: Option<(String, Instant)>,
+    last_message: Option<(String, Instant)>,
     stalled_since: Option<Instant>,
     /// The start of the current outage.
     unread_since: Option<Instant>,
@@ -78,7 +78,12 @@ pub(crate) struct Driver<'a> {
 }
 
 impl<'a> Driver<'a> {
-    pub fn new(controller: &'a mut ClusterController, say: Say<'a>, report: Reporter, stop: CancellationToken) -> Self {
+    pub fn new(
+        controller: &'a mut ClusterController,
+        say: MessageSink<'a>,
+        report: Reporter,
+        stop: CancellationToken,
+    ) -> Self {
         Self {
             controller,
             say,
@@ -88,7 +93,7 @@ impl<'a> Driver<'a> {
             is_current: false,
             attempts: Attempts::default(),
             own_lock: None,
-            said: None,
+            last_message: None,
             stalled_since: None,
             unread_since: None,
             refusal: None,
@@ -97,22 +102,22 @@ impl<'a> Driver<'a> {
     }
 
     /// Starts from what the caller has just read.
-    pub fn knowing(self, observation: Option<Arc<Observation>>) -> Self {
+    pub fn with_observation(self, observation: Option<Arc<Observation>>) -> Self {
         Self { is_current: observation.is_some(), observation, ..self }
     }
 
     /// Works towards a goal until nothing more is to be done. Also returns the operations that this took, whatever their results.
-    pub async fn pursue(&mut self, goal: &Goal) -> (Result<(), Halt>, Vec<OperationState>) {
+    pub async fn pursue(&mut self, goal: &Goal) -> (Result<(), DriverError>, Vec<OperationState>) {
         let end = self.follow(goal).await;
         self.is_current = false;
         (end, std::mem::take(&mut self.attempts).operations)
     }
 
-    fn follow<'b>(&'b mut self, goal: &'b Goal) -> BoxFuture<'b, Result<(), Halt>> {
+    fn follow<'b>(&'b mut self, goal: &'b Goal) -> BoxFuture<'b, Result<(), DriverError>> {
         Box::pin(async move {
             let (spec, mut last) = (Arc::clone(&self.controller.spec), None);
             loop {
-                let Some(observation) = self.look(goal).await? else { continue };
+                let Some(observation) = self.read(goal).await? else { continue };
                 let policy = self.controller.policy.in_force(&observation);
                 let situation = Situation { observation: &observation, spec: &spec, policy: &policy };
                 if goal.asks_workers(situation, &self.attempts) {
@@ -124,7 +129,9 @@ impl<'a> Driver<'a> {
                     // An operation that has not changed anything is repeated only after a while.
                     (Next::Do(due), last) if last.as_ref() != Some(&due) => due,
                     // It plans again with the lock, and the journal gets its refusal.
-                    (Next::Blocked(Obstacle::Refused(Some(operation), _)), _) if matches!(goal, Goal::Autoscale(_)) => {
+                    (Next::Blocked(BlockReason::Refused(Some(operation), _)), _)
+                        if matches!(goal, Goal::Autoscale(_)) =>
+                    {
                         operation.into()
                     }
                     _ => {
@@ -143,7 +150,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Reads what the goal needs. Returns `None` after an outdated response or an error, once it is time for the next attempt.
-    async fn look(&mut self, goal: &Goal) -> Result<Option<Arc<Observation>>, Halt> {
+    async fn read(&mut self, goal: &Goal) -> Result<Option<Arc<Observation>>, DriverError> {
         if std::mem::take(&mut self.is_current) {
             return Ok(self.observation.clone());
         }
@@ -161,13 +168,13 @@ impl<'a> Driver<'a> {
         self.accept(read).await
     }
 
-    /// Like [`Self::look`], for only the droplets and their tags.
-    pub(super) async fn glance(&mut self) -> Result<Option<Arc<Observation>>, Halt> {
+    /// Like [`Self::read`], for only the droplets and their tags.
+    pub(super) async fn read_droplets(&mut self) -> Result<Option<Arc<Observation>>, DriverError> {
         let read = unless_stopped(&self.stop, self.controller.observer.read()).await?;
         self.accept(read).await
     }
 
-    async fn accept(&mut self, read: Result<Observation, CloudError>) -> Result<Option<Arc<Observation>>, Halt> {
+    async fn accept(&mut self, read: Result<Observation, CloudError>) -> Result<Option<Arc<Observation>>, DriverError> {
         let timing = &self.controller.spec.timing;
         let (step_poll, poll) = (timing.step_poll, timing.poll);
         self.unread_since.take_if(|_| read.is_ok());
@@ -178,9 +185,9 @@ impl<'a> Driver<'a> {
                 self.observation = Some(Arc::new(observation));
                 refusal.map_or(Ok(()), |why| self.check_patience(why)).map(|()| self.observation.clone())
             }
-            Err(error) if error.is_unauthorized() => Err(Halt::Unauthorized(error)),
+            Err(error) if error.is_unauthorized() => Err(DriverError::Unauthorized(error)),
             Err(error) => {
-                self.say_once("unread", &format!("{}. Retrying", error.explain()));
+                self.report_once("unread", &format!("{}. Retrying", error.explain()));
                 check_patience(&mut self.unread_since, error.explain())?;
                 self.sleep(poll).await.map(|()| None)
             }
@@ -198,26 +205,26 @@ impl<'a> Driver<'a> {
     }
 
     /// Runs an operation. Returns true if that ends the goal.
-    async fn run(&mut self, goal: &Goal, due: &NextOperation, observation: &Observation) -> Result<bool, Halt> {
+    async fn run(&mut self, goal: &Goal, due: &NextOperation, observation: &Observation) -> Result<bool, DriverError> {
         if let Some(text) = &due.announcement {
-            self.say_once(text, text);
+            self.report_once(text, text);
         }
         unless_stopped(&self.stop.clone(), Box::pin(self.prepare(goal, due, observation))).await?;
         let running = self.controller.runner().run(due.operation.clone(), Arc::clone(&self.report), self.stop.clone());
         let state = tokio::select! {
             biased;
             state = running => state,
-            () = self.stop.cancelled().then(|()| sleep(STOP_TIMEOUT)) => return Err(Halt::Abandoned),
+            () = self.stop.cancelled().then(|()| sleep(STOP_TIMEOUT)) => return Err(DriverError::Abandoned),
         };
         let (is_end, outcome) = (goal.is_ended_by(&due.operation, &state), state.outcome.clone());
         self.own_lock = Some(state.nonce.clone());
         self.attempts.operations.push(state);
-        let Some(outcome) = outcome.filter(|_| !self.stop.is_cancelled()) else { return Err(Halt::Interrupted) };
+        let Some(outcome) = outcome.filter(|_| !self.stop.is_cancelled()) else { return Err(DriverError::Interrupted) };
         // The caller reports the end, and all results of the other goals.
-        let is_told = matches!(goal, Goal::Roll(_) | Goal::Deploy(_) | Goal::Release(_) | Goal::Discard(..));
+        let is_reported = matches!(goal, Goal::Roll(_) | Goal::Deploy(_) | Goal::Release(_) | Goal::Discard(..));
         let is_last = if outcome.is_done() { due.step == Some(StepAction::Finish) } else { is_end };
-        if is_told && !is_last {
-            self.say_once(outcome.text(), outcome.text());
+        if is_reported && !is_last {
+            self.report_once(outcome.text(), outcome.text());
         }
         match outcome {
             Outcome::Done(_) => self.stalled_since = None,
@@ -237,22 +244,22 @@ impl<'a> Driver<'a> {
     }
 
     /// Says why no operation runs, and waits until it is time to look again.
-    async fn wait(&mut self, answer: Next, situation: Situation<'_>) -> Result<(), Halt> {
+    async fn wait(&mut self, answer: Next, situation: Situation<'_>) -> Result<(), DriverError> {
         let (observation, timing) = (situation.observation, &situation.spec.timing);
         let has_own_lock = observation.lock().is_some_and(|lock| Some(&lock.nonce) == self.own_lock.as_ref());
-        if has_own_lock && self.said.as_ref().is_some_and(|(_, at)| at.elapsed() < timing.poll) {
+        if has_own_lock && self.last_message.as_ref().is_some_and(|(_, at)| at.elapsed() < timing.poll) {
             return self.sleep(observation.refresh_interval(timing.step_poll)).await;
         }
         let text = answer.describe(situation);
         match answer {
-            Next::Blocked(Obstacle::Release(blockage)) => {
-                self.say_once(&blockage.way_out(), &text);
+            Next::Blocked(BlockReason::Release(blockage)) => {
+                self.report_once(&blockage.way_out(), &text);
                 self.check_patience(blockage.to_string())?;
             }
-            Next::Blocked(obstacle) => return Err(Halt::Blocked(Box::new(obstacle))),
+            Next::Blocked(reason) => return Err(DriverError::Blocked(Box::new(reason))),
             Next::Wait(delay) => {
                 self.stalled_since.take_if(|_| is_progress(&delay, observation));
-                self.say_once(topic(&delay).unwrap_or(&text), &text);
+                self.report_once(topic(&delay).unwrap_or(&text), &text);
                 match delay {
                     Delay::Lock(_) => return self.wait_for_lock().await,
                     Delay::DrainCommand(_) => {
@@ -278,41 +285,41 @@ impl<'a> Driver<'a> {
     }
 
     /// Looks often, because autoscaling may soon take the lock again.
-    async fn wait_for_lock(&mut self) -> Result<(), Halt> {
+    async fn wait_for_lock(&mut self) -> Result<(), DriverError> {
         while let Some(observation) = self.observation.clone()
             && let Some(lock) = observation.lock()
         {
-            self.say_once("lock", &format!("Waiting: {}", Refusal::in_flight(lock, observation.at)));
+            self.report_once("lock", &format!("Waiting: {}", Refusal::in_flight(lock, observation.at)));
             self.sleep(observation.refresh_interval(self.controller.spec.timing.step_poll * 2)).await?;
-            self.glance().await?;
+            self.read_droplets().await?;
         }
         Ok(())
     }
 
-    async fn wait_for_drains(&mut self, longest: Duration) -> Result<bool, Halt> {
+    async fn wait_for_drains(&mut self, longest: Duration) -> Result<bool, DriverError> {
         unless_stopped(&self.stop, self.controller.wait_for_drains(longest)).await
     }
 
-    async fn sleep(&mut self, duration: Duration) -> Result<(), Halt> {
-        timeout(duration, self.stop.cancelled()).await.map_or(Ok(()), |()| Err(Halt::Stopped))
+    async fn sleep(&mut self, duration: Duration) -> Result<(), DriverError> {
+        timeout(duration, self.stop.cancelled()).await.map_or(Ok(()), |()| Err(DriverError::Stopped))
     }
 
-    fn check_patience(&mut self, why: String) -> Result<(), Halt> {
+    fn check_patience(&mut self, why: String) -> Result<(), DriverError> {
         check_patience(&mut self.stalled_since, why)
     }
 
     /// Says something, unless the last message was recent and had the same topic.
-    fn say_once(&mut self, topic: &str, text: &str) {
-        if self.said.as_ref().is_none_or(|(last, at)| last != topic || at.elapsed() >= REMINDER_INTERVAL) {
+    fn report_once(&mut self, topic: &str, text: &str) {
+        if self.last_message.as_ref().is_none_or(|(last, at)| last != topic || at.elapsed() >= REMINDER_INTERVAL) {
             (self.say)(text);
-            self.said = Some((topic.to_owned(), Instant::now()));
+            self.last_message = Some((topic.to_owned(), Instant::now()));
         }
     }
 }
 
 /// Gives up if an obstacle has lasted too long.
-fn check_patience(since: &mut Option<Instant>, why: String) -> Result<(), Halt> {
-    if since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE { Err(Halt::GaveUp(why)) } else { Ok(()) }
+fn check_patience(since: &mut Option<Instant>, why: String) -> Result<(), DriverError> {
+    if since.get_or_insert_with(Instant::now).elapsed() >= PATIENCE { Err(DriverError::GaveUp(why)) } else { Ok(()) }
 }
 
 /// Runs `work` to its end, with a token that is cancelled when `stop` resolves.
@@ -330,10 +337,10 @@ pub(crate) async fn cancelled_by<W: Future>(
     work.await
 }
 
-async fn unless_stopped<T>(stop: &CancellationToken, work: impl Future<Output = T>) -> Result<T, Halt> {
+async fn unless_stopped<T>(stop: &CancellationToken, work: impl Future<Output = T>) -> Result<T, DriverError> {
     tokio::select! {
         biased;
-        () = stop.cancelled() => Err(Halt::Stopped),
+        () = stop.cancelled() => Err(DriverError::Stopped),
         result = work => Ok(result),
     }
 }

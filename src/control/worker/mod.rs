@@ -28,7 +28,7 @@ pub use account::{AccountSetup, AccountState};
 pub use command::{Command, DemoCommand};
 pub(crate) use controller::ClusterController;
 pub use controller::Evaluation;
-pub(crate) use driver::{Driver, Halt, cancelled_by};
+pub(crate) use driver::{Driver, DriverError, cancelled_by};
 pub use event::{Event, EventKind};
 pub use outage::{Outage, Retry};
 pub use release::{ReleaseEnd, ReleaseError};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 use super::ClusterController;
-use super::driver::{Driver, Halt};
-use crate::control::next::{Goal, Obstacle};
+use super::driver::{Driver, DriverError};
+use crate::control::next::{BlockReason, Goal};
 use crate::control::scaling::{Outcome, Reporter};
 use crate::io::cloud::CloudError;
 use crate::model::cluster::{Metric, Observation};
@@ -30,16 +30,16 @@ pub enum ReleaseError {
     Stopped,
 }
 
-impl From<Halt> for ReleaseError {
-    fn from(halt: Halt) -> Self {
-        match halt {
-            Halt::Blocked(obstacle) => match *obstacle {
-                Obstacle::Refused(_, refusal) => Self::Refused(refusal),
+impl From<DriverError> for ReleaseError {
+    fn from(error: DriverError) -> Self {
+        match error {
+            DriverError::Blocked(reason) => match *reason {
+                BlockReason::Refused(_, refusal) => Self::Refused(refusal),
                 other => Self::Blocked(other.to_string()),
             },
-            Halt::GaveUp(why) => Self::Blocked(why),
-            Halt::Unauthorized(error) => Self::Unauthorized(error),
-            Halt::Stopped | Halt::Interrupted | Halt::Abandoned => Self::Stopped,
+            DriverError::GaveUp(why) => Self::Blocked(why),
+            DriverError::Unauthorized(error) => Self::Unauthorized(error),
+            DriverError::Stopped | DriverError::Interrupted | DriverError::Abandoned => Self::Stopped,
         }
     }
 }
@@ -72,12 +72,14 @@ impl Driver<'_> {
     async fn release(&mut self, deployment: &Deployment) -> Result<(), ReleaseError> {
         let (end, mut starts) = self.pursue(&Goal::Deploy(deployment.clone())).await;
         let outcome = starts.pop().and_then(|start| start.outcome);
-        if matches!(end, Err(Halt::Interrupted | Halt::Abandoned)) || outcome.as_ref().is_some_and(Outcome::is_done) {
+        if matches!(end, Err(DriverError::Interrupted | DriverError::Abandoned))
+            || outcome.as_ref().is_some_and(Outcome::is_done)
+        {
             self.assume_started(deployment);
         }
         end?;
         if let Some(Outcome::Failed(text)) = outcome {
-            self.glance().await?;
+            self.read_droplets().await?;
             return Err(ReleaseError::Blocked(text));
         }
         self.pursue(&Goal::Release(Some(deployment.clone()))).await.0?;

@@ -16,7 +16,7 @@ const AGENT_VARIABLE: &str = "SSH_AUTH_SOCK";
 /// Ends when a new droplet has run its user data and installed its agents. `assets/dispatch.sh` allows it for every key.
 pub(crate) const WAIT_FOR_CLOUD_INIT: &str = "cloud-init status --wait";
 
-/// A clone whose last words are read. Clusters of different accounts can have the same name, so it names its account.
+/// A clone whose final logs are read. Clusters of different accounts can have the same name, so it names its account.
 #[derive(Debug, Clone)]
 pub struct FailedClone {
     pub droplet: Droplet,
@@ -62,7 +62,7 @@ pub struct CloneHooks {
     pub remote_check: Option<String>,
     /// `clone.drain`, if it runs on the droplet.
     pub remote_drain: Option<String>,
-    /// `record`: whether dropscale logs in to keep programs and last words.
+    /// `record`: whether dropscale logs in to keep programs and final logs.
     pub records: bool,
 }
 

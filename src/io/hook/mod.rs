@@ -99,7 +99,7 @@ pub trait Hooks: fmt::Debug + Send + Sync {
     }
 
     /// Keeps the last log lines of a clone that is about to be removed.
-    fn keep_last_words(&self, _spec: &ClusterSpec, _clone: FailedClone) -> BoxFuture<'static, ()> {
+    fn keep_final_logs(&self, _spec: &ClusterSpec, _clone: FailedClone) -> BoxFuture<'static, ()> {
         async {}.boxed()
     }
 

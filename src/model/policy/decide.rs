@@ -261,7 +261,7 @@ fn explain_missing_data(
     policy: &Policy,
 ) -> Reason {
     let now = observation.at;
-    if let Some(reason) = explain_own_metrics(&metrics, observation, policy) {
+    if let Some(reason) = explain_custom_metrics(&metrics, observation, policy) {
         return reason;
     }
     let (window, silence) = (spec.timing.metrics_window, spec.timing.metrics_silent);
@@ -286,9 +286,9 @@ fn explain_missing_data(
 }
 
 /// Explains the user's metrics among those that lack data: a source has failed, or has not been read for long enough.
-fn explain_own_metrics(metrics: &[Metric], observation: &Observation, policy: &Policy) -> Option<Reason> {
+fn explain_custom_metrics(metrics: &[Metric], observation: &Observation, policy: &Policy) -> Option<Reason> {
     let metrics: Vec<Metric> = metrics.iter().copied().filter(|metric| metric.own_kind().is_some()).collect();
-    let known_at = |metric: &Metric| target::calm_known_at(&observation.history, *metric, policy);
+    let known_at = |metric: &Metric| target::enough_history_at(&observation.history, *metric, policy);
     let times: Option<Vec<Timestamp>> = metrics.iter().map(known_at).collect();
     let has_failed = observation.problems.iter().any(|problem| matches!(problem, Problem::OwnMetric { .. }));
     Some(match times.filter(|_| !has_failed) {

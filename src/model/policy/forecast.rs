@@ -43,8 +43,8 @@ const SAMPLE_SPACING: Duration = Duration::from_secs(2 * 60);
 /// The share of similar moments that an addition covers, and a removal.
 const COVERED: f64 = 0.9;
 const COVERED_AFTER_REMOVAL: f64 = 0.95;
-/// What happened less often is not usual.
-const USUAL: usize = 3;
+/// Keeps one-off events out of the forecast.
+const MIN_OCCURRENCES: usize = 3;
 /// With fewer earlier moments, the plain target counts as well.
 const ENOUGH_MOMENTS: f64 = 24.0;
 
@@ -58,8 +58,8 @@ const CROWDED_CPU: f64 = 85.0;
 /// From this CPU usage on, the load balancer's requests are only a lower bound.
 const SATURATED_CPU: f64 = 93.0;
 
-/// Less than this above the hour before is never a surprise.
-const SURPRISE: f64 = 0.2;
+/// The smallest rise over the previous hour's mean that can count as a spike.
+const MIN_SPIKE_RISE: f64 = 0.2;
 /// A fall below this share of the hour before may be an outage, after which everyone returns at once. A fall to a third is ordinary
 /// when an event ends.
 const OUTAGE: f64 = 0.25;
@@ -331,8 +331,8 @@ impl PastRequests {
             let rise = (highest - rate) * per_request / spread(rate * per_request);
             cases.push((difference.abs(), rise, *weight));
         }
-        let is_surprise = as_high < USUAL && now > self.hour(level.step) * (1.0 + SURPRISE);
-        let trust = if is_surprise { 0.0 } else { (cases.len() as f64 / ENOUGH_MOMENTS).min(1.0) };
+        let is_spike = as_high < MIN_OCCURRENCES && now > self.hour(level.step) * (1.0 + MIN_SPIKE_RISE);
+        let trust = if is_spike { 0.0 } else { (cases.len() as f64 / ENOUGH_MOMENTS).min(1.0) };
         (level.value + rise(&mut cases, covered) * spread(level.value), trust)
     }
 
@@ -349,7 +349,8 @@ impl PastRequests {
     fn is_outage(&self, step: i64) -> bool {
         let fall = |step: i64| Some(self.rate(step)? / self.hour(step).max(f64::MIN_POSITIVE));
         let Some(now) = fall(step).filter(|share| *share < OUTAGE) else { return false };
-        self.moments.iter().filter(|(back, _)| fall(step - back).is_some_and(|share| share <= now)).count() < USUAL
+        self.moments.iter().filter(|(back, _)| fall(step - back).is_some_and(|share| share <= now)).count()
+            < MIN_OCCURRENCES
     }
 }
 
@@ -377,7 +378,7 @@ fn rise(cases: &mut [(f64, f64, f64)], covered: f64) -> f64 {
     for (count, (_, rise, weight)) in (1..).zip(alike) {
         found = *rise;
         left -= *weight;
-        if left < 0.0 && count >= USUAL {
+        if left < 0.0 && count >= MIN_OCCURRENCES {
             break;
         }
     }

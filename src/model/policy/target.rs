@@ -64,7 +64,7 @@ pub fn recommend(observation: &Observation, current: usize, policy: &Policy) -> 
         };
         let need = need.filter(|need| elapsed(need.at, now) <= policy.stale_after);
         let is_early = |need: &Need| {
-            need.recent < current && calm_known_at(history, metric, policy).is_some_and(|at| at > need.at)
+            need.recent < current && enough_history_at(history, metric, policy).is_some_and(|at| at > need.at)
         };
         if metric != Metric::Memory && need.as_ref().is_none_or(|need| !need.is_complete || is_early(need)) {
             unknown.push(metric);
@@ -82,7 +82,7 @@ pub fn recommend(observation: &Observation, current: usize, policy: &Policy) -> 
 }
 
 /// Returns when the samples of a user's metric cover `scale_down_after`. Unlike the API, its source may not know the past.
-pub(super) fn calm_known_at(history: &[LoadSample], metric: Metric, policy: &Policy) -> Option<Timestamp> {
+pub(super) fn enough_history_at(history: &[LoadSample], metric: Metric, policy: &Policy) -> Option<Timestamp> {
     metric.own_kind()?;
     let first = history.iter().find(|sample| sample.values.contains_key(&metric))?;
     // Older samples are not kept.

@@ -121,7 +121,7 @@ impl Rollout<'_> {
     }
 
     /// Finds the way out for a release that cannot start.
-    pub(super) fn obstacle(&self, refusal: Refusal) -> Blockage {
+    pub(super) fn reason(&self, refusal: Refusal) -> Blockage {
         let is_lasting = self.needs_lasting_clone();
         let (advice, command) = match &refusal {
             Refusal::AtMaximum { .. } if self.is_extra_enough(is_lasting) => {

@@ -245,7 +245,7 @@ impl Deployment {
         {
             return Ok(ReleaseStart::Unneeded);
         }
-        rollout.check_feasible().map_err(|refusal| rollout.obstacle(refusal))?;
+        rollout.check_feasible().map_err(|refusal| rollout.reason(refusal))?;
         Ok(ReleaseStart::Write(Box::new(after)))
     }
 

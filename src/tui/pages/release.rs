@@ -9,7 +9,7 @@ use ratatui::widgets::{Block, Padding, Paragraph};
 
 use super::events::draw_last_events;
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::recording::LastWords;
+use crate::control::recording::FinalLogs;
 use crate::control::scaling::{CloneProgress, Deployment};
 use crate::control::worker::EventKind;
 use crate::model::cluster::{
@@ -252,15 +252,15 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Returns the last words of a clone of the new version.
-    fn last_words(&self) -> Option<&'a LastWords> {
+    /// Returns the final logs of a clone of the new version.
+    fn final_logs(&self) -> Option<&'a FinalLogs> {
         let replay = &self.context.recorded?.replay;
-        let is_new = |words: &&LastWords| {
+        let is_new = |words: &&FinalLogs| {
             replay
                 .lane(DropletId(words.droplet))
                 .is_some_and(|lane| lane.droplet.version.as_ref() == Some(&self.new.name))
         };
-        replay.last_words.iter().rfind(is_new).filter(|_| self.release.state != ReleaseState::Accepted)
+        replay.final_logs.iter().rfind(is_new).filter(|_| self.release.state != ReleaseState::Accepted)
     }
 
     fn draw(&self, frame: &mut Frame, area: Rect) {
@@ -274,7 +274,7 @@ impl<'a> Comparison<'a> {
             wrapped(self.past(), (if is_wide { area.width - TABLE_WIDTH } else { area.width }).saturating_sub(4));
         let past_rows = rows_of(&past).min(area.height / 7) + 2;
         let lists = if is_wide { (rows_of(&table) + 2).max(past_rows) } else { rows_of(&table) + past_rows };
-        let words = self.last_words();
+        let words = self.final_logs();
         let events = match words {
             Some(_) => area.height.saturating_sub(rows_of(&text) + lists).min(area.height / 3 + 2),
             None if area.height >= MIN_HEIGHT_WITH_EVENTS => area.height / 4,

@@ -1,4 +1,4 @@
-//! What was recorded of one droplet: its programs at a moment, and its last words.
+//! What was recorded of one droplet: its programs at a moment, and its final logs.
 
 use jiff::Timestamp;
 use ratatui::Frame;
@@ -8,7 +8,7 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
 use super::{note, panel, wrap};
-use crate::control::recording::LastWords;
+use crate::control::recording::FinalLogs;
 use crate::io::live::{Gauge, LiveSample, format_bytes};
 use crate::io::logs::Severity;
 use crate::model::cluster::DropletId;
@@ -50,7 +50,7 @@ pub fn draw_moment(
     let block = panel(theme, format!("{name} at {}", time(at)).bold())
         .title(note(Span::styled(gone.or(version).unwrap_or_default(), theme.label)));
     let inner = block.inner(area);
-    let words = past.replay.last_words.iter().rfind(|words| words.droplet == id.0);
+    let words = past.replay.final_logs.iter().rfind(|words| words.droplet == id.0);
     let most = if words.is_some() { MAX_PROGRAMS.min(usize::from(inner.height) / 4 + 1) } else { usize::MAX };
     let mut lines: Vec<Line> = match sample {
         Some(sample) => {
@@ -77,8 +77,8 @@ pub fn draw_moment(
     frame.render_widget(Paragraph::new(lines).block(block), area);
 }
 
-/// Returns the end of the last words. If that has no error, the last errors come before it.
-pub fn last_lines(words: &LastWords, rows: usize, context: &Context) -> Vec<Line<'static>> {
+/// Returns the end of the final logs. If that has no error, the last errors come before it.
+pub fn last_lines(words: &FinalLogs, rows: usize, context: &Context) -> Vec<Line<'static>> {
     let theme = context.theme();
     let all: Vec<(&str, Severity)> = words.lines().map(|line| (line, Severity::of_text(line))).collect();
     let problem =

@@ -17,7 +17,7 @@ const NONE_READ: &str = "no log lines were kept, because this command has remove
 
 /// Prints the errors among the last log lines, and says whether those were kept.
 pub fn report(are_expected: bool, session: &Session, console: Console) {
-    let all = session.last_words.take();
+    let all = session.final_logs.take();
     if all.is_empty() && are_expected {
         console.warn(NONE_READ);
     }

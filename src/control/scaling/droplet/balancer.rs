@@ -10,7 +10,7 @@ use super::check::{IfUnrunnable, run_check};
 use super::leave::{DetachedClones, FormerPlace, Removal};
 use crate::control::observe::health::{Checked, OUTAGE_PATIENCE};
 use crate::control::scaling::Phase;
-use crate::control::scaling::result::Stop;
+use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, batch};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{
@@ -38,12 +38,12 @@ pub async fn join(
     work: &DropletWork<'_>,
     droplet: &Droplet,
     observation: &Observation,
-) -> Result<Option<String>, Stop> {
+) -> Result<Option<String>, OperationError> {
     let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
     run_check(work, droplet, IfUnrunnable::Fail).await?;
     work.enter(Phase::Attach);
     let attached = attach(work, balancer, droplet).await;
-    if matches!(attached, Err(Stop::Failed { class: FailureClass::Attach, .. }))
+    if matches!(attached, Err(OperationError::Failed { class: FailureClass::Attach, .. }))
         && balancer.membership == Membership::ById
     {
         ensure_detached(work, &balancer.id, droplet.id).await?;
@@ -55,7 +55,11 @@ pub async fn join(
 
 /// Detaches a clone that is not listed, but may have joined: a request can succeed in spite of an error, and show late. If this fails
 /// too, waits until the next read is sure to tell.
-async fn ensure_detached(work: &DropletWork<'_>, balancer: &LoadBalancerId, id: DropletId) -> Result<(), Stop> {
+async fn ensure_detached(
+    work: &DropletWork<'_>,
+    balancer: &LoadBalancerId,
+    id: DropletId,
+) -> Result<(), OperationError> {
     work.check_lock().await?;
     let Err(error) = work.run.cloud.detach(balancer, &[id]).await else { return Ok(()) };
     work.note(format!("{error}; checking whether it has joined"));
@@ -66,7 +70,7 @@ pub async fn resume(
     work: &DropletWork<'_>,
     droplet: &Droplet,
     observation: &Observation,
-) -> Result<Option<String>, Stop> {
+) -> Result<Option<String>, OperationError> {
     let Some(balancer) = observation.load_balancer.as_ref().filter(|balancer| balancer.sends_to(droplet)) else {
         if observation.member(droplet.id).is_some_and(|member| observation.may_run_rejected(member)) {
             return Ok(Some("it stays outside the load balancer".to_owned()));
@@ -78,12 +82,12 @@ pub async fn resume(
 }
 
 /// Detaches a clone unless it is needed.
-pub async fn withdraw(removal: &mut Removal<'_>) -> Result<FormerPlace, Stop> {
-    let Removal { work, clone, terms, .. } = *removal;
+pub async fn withdraw(removal: &mut Removal<'_>) -> Result<FormerPlace, OperationError> {
+    let Removal { work, clone, options, .. } = *removal;
     work.enter(Phase::Detach);
     let observation = removal.read_if_spare().await?;
     let place = FormerPlace::of(removal, &observation);
-    let is_intended = match terms.detached {
+    let is_intended = match options.detached {
         DetachedClones::None => false,
         DetachedClones::Off => observation.member(clone.id).is_some_and(Member::is_off),
         DetachedClones::All => true,
@@ -99,7 +103,7 @@ pub async fn withdraw(removal: &mut Removal<'_>) -> Result<FormerPlace, Stop> {
 }
 
 /// Lets the connections of a clone end. Starts again if something attaches it meanwhile.
-pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(), Stop> {
+pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(), OperationError> {
     let Removal { work, clone, .. } = *removal;
     let balancer = place.balancer.as_ref();
     work.enter(Phase::Drain);
@@ -116,7 +120,7 @@ pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(),
             let name = &clone.name;
             let text =
                 format!("{name} is repeatedly attached to the load balancer: protect it, or find out what attaches it");
-            return Err(Stop::failed(FailureClass::Attach, text));
+            return Err(OperationError::failed(FailureClass::Attach, text));
         }
         work.wait(drain_time(work, balancer)).await?;
     }
@@ -124,25 +128,31 @@ pub async fn drain(removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(),
 }
 
 /// Attaches a clone to the load balancer again. Fails if it had left before this operation: it may have been shut down.
-pub async fn take_back(removal: &Removal<'_>, observation: Observation) -> Result<(), Stop> {
+pub async fn take_back(removal: &Removal<'_>, observation: Observation) -> Result<(), OperationError> {
     let (work, id, has_detached) = (removal.work, removal.clone.id, removal.has_detached);
     let Some(balancer) = observation.load_balancer else {
-        return Err(Stop::failed(FailureClass::Attach, "the load balancer is missing"));
+        return Err(OperationError::failed(FailureClass::Attach, "the load balancer is missing"));
     };
     work.check_lock().await?;
     match balancer.membership {
-        Membership::ById if balancer.has(id) && (has_detached || removal.terms.is_resumed) => {
+        Membership::ById if balancer.has(id) && (has_detached || removal.options.is_resumed) => {
             ensure_attached(work, &balancer.id, id).await
         }
         Membership::ById if balancer.has(id) => Ok(()),
-        _ if !balancer.has(id) && !has_detached => Err(Stop::failed(FailureClass::Attach, "it had left before")),
+        _ if !balancer.has(id) && !has_detached => {
+            Err(OperationError::failed(FailureClass::Attach, "it had left before"))
+        }
         Membership::ById => Ok(work.run.cloud.attach(&balancer.id, &[id]).await?),
         Membership::ByTag(tag) => Ok(work.run.cloud.tag_droplet(&tag, id).await?),
     }
 }
 
 /// Attaches a clone that is listed, but may have left: a request can succeed in spite of an error, and show late.
-async fn ensure_attached(work: &DropletWork<'_>, balancer: &LoadBalancerId, id: DropletId) -> Result<(), Stop> {
+async fn ensure_attached(
+    work: &DropletWork<'_>,
+    balancer: &LoadBalancerId,
+    id: DropletId,
+) -> Result<(), OperationError> {
     let Err(error) = work.run.cloud.attach(balancer, &[id]).await else { return Ok(()) };
     work.note(format!("{error}; checking whether it has left"));
     work.wait(work.run.spec.timing.longest_lag()).await?;
@@ -150,7 +160,7 @@ async fn ensure_attached(work: &DropletWork<'_>, balancer: &LoadBalancerId, id: 
 }
 
 /// Adds a droplet to the load balancer, and waits until it is listed.
-pub async fn attach(work: &DropletWork<'_>, balancer: &LoadBalancer, droplet: &Droplet) -> Result<(), Stop> {
+pub async fn attach(work: &DropletWork<'_>, balancer: &LoadBalancer, droplet: &Droplet) -> Result<(), OperationError> {
     match &balancer.membership {
         // Most clones have had the tag since they were created, but an interrupted removal may have taken it away.
         Membership::ByTag(tag) if droplet.has_tag(tag) => wait_until_listed(work, balancer, droplet.id).await,
@@ -159,26 +169,36 @@ pub async fn attach(work: &DropletWork<'_>, balancer: &LoadBalancer, droplet: &D
 }
 
 /// Like [`attach`], whatever responses say: they can be older than its detaching by an interrupted operation.
-pub async fn attach_again(work: &DropletWork<'_>, balancer: &LoadBalancer, id: DropletId) -> Result<(), Stop> {
+pub async fn attach_again(
+    work: &DropletWork<'_>,
+    balancer: &LoadBalancer,
+    id: DropletId,
+) -> Result<(), OperationError> {
     let ids = [id];
     let attached = match &balancer.membership {
         Membership::ById => work.change(|| work.run.cloud.attach(&balancer.id, &ids)).await,
         Membership::ByTag(tag) => work.tag(tag, id).await,
     };
     attached.map_err(|stop| match stop {
-        Stop::Failed { class: FailureClass::Refused, text } => Stop::failed(FailureClass::Attach, text),
+        OperationError::Failed { class: FailureClass::Refused, text } => {
+            OperationError::failed(FailureClass::Attach, text)
+        }
         other => other,
     })?;
     wait_until_listed(work, balancer, id).await
 }
 
-async fn wait_until_listed(work: &DropletWork<'_>, balancer: &LoadBalancer, id: DropletId) -> Result<(), Stop> {
+async fn wait_until_listed(
+    work: &DropletWork<'_>,
+    balancer: &LoadBalancer,
+    id: DropletId,
+) -> Result<(), OperationError> {
     let timeout = work.run.spec.timing.attach;
     let is_listed =
         |response: Result<LoadBalancer, CloudError>| Ok(Some(response?).filter(|lb| lb.has(id)).map(|_| ()));
     work.poll(timeout, || work.run.cloud.load_balancer(&balancer.id), is_listed).await?.ok_or_else(|| {
         let text = format!("{} did not list the droplet within {}", balancer.name, format_duration(timeout));
-        Stop::failed(FailureClass::Attach, text)
+        OperationError::failed(FailureClass::Attach, text)
     })
 }
 
@@ -190,7 +210,7 @@ pub async fn wait_for_health(
     droplet: &Droplet,
     observation: &Observation,
     results: HealthResults,
-) -> Result<Option<String>, Stop> {
+) -> Result<Option<String>, OperationError> {
     let timing = &work.run.spec.timing;
     let others = observation.serving().map(|member| &member.droplet).filter(|other| other.id != droplet.id);
     let droplets: Vec<&Droplet> = others.chain([droplet]).collect();
@@ -223,7 +243,7 @@ pub async fn wait_for_health(
         Ok(Health::Unhealthy) => {
             let wait = format_duration(timing.health_known());
             let text = format!("{} was not healthy {wait} after joining {}", droplet.name, balancer.name);
-            Err(Stop::failed(FailureClass::Health, text))
+            Err(OperationError::failed(FailureClass::Health, text))
         }
         Ok(Health::Unknown) => Ok(Some("the load balancer has not reported its health yet".to_owned())),
         // The token may not be allowed to read metrics. The droplet is still attached.
@@ -238,7 +258,7 @@ pub fn drain_time(work: &DropletWork<'_>, balancer: Option<&LoadBalancer>) -> Du
 }
 
 /// Takes a droplet out of the load balancer, and waits until it is out.
-pub async fn detach(work: &DropletWork<'_>, balancer: &LoadBalancer, id: DropletId) -> Result<(), Stop> {
+pub async fn detach(work: &DropletWork<'_>, balancer: &LoadBalancer, id: DropletId) -> Result<(), OperationError> {
     let (timeout, ids) = (work.run.spec.timing.attach, [id]);
     match &balancer.membership {
         Membership::ById if !balancer.has(id) => return Ok(()),
@@ -252,7 +272,7 @@ pub async fn detach(work: &DropletWork<'_>, balancer: &LoadBalancer, id: Droplet
     };
     work.poll(timeout, || work.run.cloud.load_balancer(&balancer.id), has_left).await?.ok_or_else(|| {
         let text = format!("{} still lists the droplet after {}", balancer.name, format_duration(timeout));
-        Stop::failed(FailureClass::Attach, text)
+        OperationError::failed(FailureClass::Attach, text)
     })
 }
 
@@ -262,7 +282,7 @@ pub async fn find_reattached(
     work: &DropletWork<'_>,
     balancer: Option<&LoadBalancer>,
     clone: &TaggedClone,
-) -> Result<Option<LoadBalancer>, Stop> {
+) -> Result<Option<LoadBalancer>, OperationError> {
     let Some(balancer) = balancer else { return Ok(None) };
     let current = work.read(|| work.run.cloud.load_balancer(&balancer.id)).await?;
     let Some(current) = current.filter(|balancer| balancer.has(clone.id)) else { return Ok(None) };

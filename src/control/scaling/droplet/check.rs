@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::first_login::{NotReady, pause_or_give_up, supervise, wait_until_ready};
-use crate::control::scaling::result::Stop;
+use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::DropletWork;
 use crate::io::hook::{CloneCall, Contact, HookError};
 use crate::model::cluster::{Droplet, FailureClass, format_duration};
@@ -22,7 +22,7 @@ pub enum IfUnrunnable {
 
 /// Waits until a new droplet is ready for a check that runs on it. User data may never end and still work, so the check decides if
 /// cloud-init is late. Returns a remark on that.
-pub async fn wait_for_check(work: &DropletWork<'_>, droplet: &Droplet) -> Result<Option<String>, Stop> {
+pub async fn wait_for_check(work: &DropletWork<'_>, droplet: &Droplet) -> Result<Option<String>, OperationError> {
     let spec = &work.run.spec;
     if work.run.hooks.of_cluster(&spec.name).remote_check.is_none() {
         return Ok(None);
@@ -37,13 +37,17 @@ pub async fn wait_for_check(work: &DropletWork<'_>, droplet: &Droplet) -> Result
     supervise(work, droplet, Box::pin(wait)).await
 }
 
-fn unchecked(droplet: &Droplet, why: &NotReady) -> Stop {
-    Stop::failed(FailureClass::Health, format!("{} could not be checked: {why}", droplet.name))
+fn unchecked(droplet: &Droplet, why: &NotReady) -> OperationError {
+    OperationError::failed(FailureClass::Health, format!("{} could not be checked: {why}", droplet.name))
 }
 
 /// Repeats the check until it succeeds: the application may still be starting. Fails after the time that droplets have for the
 /// load balancer's health check, and only for a run that has reached the droplet.
-pub async fn run_check(work: &DropletWork<'_>, droplet: &Droplet, if_unrunnable: IfUnrunnable) -> Result<(), Stop> {
+pub async fn run_check(
+    work: &DropletWork<'_>,
+    droplet: &Droplet,
+    if_unrunnable: IfUnrunnable,
+) -> Result<(), OperationError> {
     let Some(program) = work.run.spec.clone.check.first() else { return Ok(()) };
     supervise(work, droplet, Box::pin(repeat(work, droplet, program, if_unrunnable))).await
 }
@@ -53,7 +57,7 @@ async fn repeat(
     droplet: &Droplet,
     program: &str,
     if_unrunnable: IfUnrunnable,
-) -> Result<(), Stop> {
+) -> Result<(), OperationError> {
     let (spec, hooks, mut contact) = (&work.run.spec, &*work.run.hooks, Contact::default());
     let deadline = Instant::now() + spec.timing.health;
     work.note(format!("running {program}"));
@@ -70,7 +74,7 @@ async fn repeat(
             Err(error) if Instant::now() + PAUSE >= deadline => {
                 let (name, time) = (&droplet.name, format_duration(spec.timing.health));
                 let text = format!("{name} did not pass {program} within {time} ({error})");
-                return Err(Stop::failed(FailureClass::Health, text));
+                return Err(OperationError::failed(FailureClass::Health, text));
             }
             Err(_) => {
                 work.note(format!("running {program}"));

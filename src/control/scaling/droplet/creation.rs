@@ -2,8 +2,8 @@
 //! the lock. Then the operation hands the clone over to a later one.
 
 use super::TaggedClone;
-use crate::control::scaling::result::Stop;
-use crate::control::scaling::run::{DropletWork, Remains};
+use crate::control::scaling::result::OperationError;
+use crate::control::scaling::run::{DropletWork, Leftover};
 use crate::io::cloud::{ActionStatus, CloudError, CloudErrorKind, DynCloud, NewDroplet};
 use crate::model::cluster::{
     Droplet, DropletId, DropletStatus, FailureClass, OperationTag, PROTECT_TAG, elapsed, format_duration,
@@ -16,20 +16,20 @@ pub async fn create(
     new: &mut NewDroplet,
     other_sizes: &[String],
     pending_tag: &str,
-) -> Result<DropletId, Stop> {
+) -> Result<DropletId, OperationError> {
     let mut other_sizes = other_sizes.iter();
     let error = loop {
         work.check_lock().await?;
         // If the operation is interrupted from here on, others may not see the droplet yet.
-        work.set_remains(Some(Remains::Requested));
+        work.set_leftover(Some(Leftover::Requested));
         match work.run.cloud.create_droplet(new).await {
             Ok(droplet) => {
-                work.set_remains(Some(Remains::Created(droplet.id)));
+                work.set_leftover(Some(Leftover::Created(droplet.id)));
                 return Ok(droplet.id);
             }
             Err(error) if error.may_have_succeeded() => break error,
             Err(error) => {
-                work.set_remains(None);
+                work.set_leftover(None);
                 let is_unavailable = error.kind == CloudErrorKind::SizeUnavailable;
                 let Some(size) = other_sizes.next().filter(|_| is_unavailable) else { return Err(error.into()) };
                 work.note(format!("{} is not available; trying {size}", new.size));
@@ -44,18 +44,18 @@ pub async fn create(
         response => Ok(response.ok().filter(|droplets| !droplets.is_empty())),
     };
     let found = work.poll(work.run.spec.timing.create, || work.run.cloud.droplets(pending_tag), found).await?;
-    work.set_remains(Some(Remains::Visible));
+    work.set_leftover(Some(Leftover::Visible));
     // One request can create two droplets. Recovery finds the second one by its tag.
     let oldest = found.and_then(|droplets| droplets.into_iter().min_by_key(|d| (d.created_at, d.id)));
     oldest.inspect(|droplet| work.run.cloud.remember(droplet)).map(|droplet| droplet.id).ok_or_else(|| {
         let text = format!("{error}. No droplet was found. If it appears later, dropscale will finish or remove it");
-        Stop::failed(FailureClass::Api, text)
+        OperationError::failed(FailureClass::Api, text)
     })
 }
 
 /// Waits until DigitalOcean has created the droplet, and then until it is active, unlocked and has an address. Returns `None` if
 /// the creation takes longer than `timing.boot`.
-pub async fn boot(work: &DropletWork<'_>, clone: &TaggedClone) -> Result<Option<Droplet>, Stop> {
+pub async fn boot(work: &DropletWork<'_>, clone: &TaggedClone) -> Result<Option<Droplet>, OperationError> {
     let (timeout, mut was_seen) = (work.run.spec.timing.boot, false);
     let age = elapsed(clone.since, work.run.cloud.clock().now());
     let request = || work.run.cloud.droplet(clone.id);
@@ -84,7 +84,7 @@ pub async fn boot(work: &DropletWork<'_>, clone: &TaggedClone) -> Result<Option<
         // It may still appear, so its pending tag must stay.
         None => {
             let text = format!("{} was requested, but could not be found within {limit}", clone.name);
-            return Err(Stop::failed(FailureClass::Api, text));
+            return Err(OperationError::failed(FailureClass::Api, text));
         }
     };
     let text = match booted {
@@ -92,7 +92,7 @@ pub async fn boot(work: &DropletWork<'_>, clone: &TaggedClone) -> Result<Option<
         Some(None) => "disappeared: its creation failed, or it was deleted manually".to_owned(),
         None => format!("was not active within {limit}"),
     };
-    Err(Stop::failed(FailureClass::Boot, format!("{} {text}", clone.name)))
+    Err(OperationError::failed(FailureClass::Boot, format!("{} {text}", clone.name)))
 }
 
 async fn has_creation_failed(work: &DropletWork<'_>, id: DropletId) -> bool {
@@ -113,7 +113,7 @@ pub async fn hand_over(work: &DropletWork<'_>, clone: &TaggedClone) {
 }
 
 /// Continues with a clone that was handed over. From now on, `dropscale:protect` is a person's wish again.
-pub async fn take_over(work: &DropletWork<'_>, clone: TaggedClone) -> Result<TaggedClone, Stop> {
+pub async fn take_over(work: &DropletWork<'_>, clone: TaggedClone) -> Result<TaggedClone, OperationError> {
     // Lists are updated late, so that another controller may have finished it already.
     clone.require_ours(work).await?;
     let operation = work.run.operation_tag(work.index);

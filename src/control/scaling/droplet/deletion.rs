@@ -5,7 +5,7 @@ use tokio::time::{Instant, sleep};
 use super::leave::Removal;
 use super::{Form, TaggedClone, balancer};
 use crate::control::scaling::Phase;
-use crate::control::scaling::result::Stop;
+use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::DropletWork;
 use crate::io::cloud::{CloudError, DropletAction, DynCloud};
 use crate::model::cluster::{Droplet, DropletStatus, FailureClass, LoadBalancer, format_duration};
@@ -15,8 +15,8 @@ use crate::model::cluster::{Droplet, DropletStatus, FailureClass, LoadBalancer, 
 pub async fn with_fresh_reads(
     work: &DropletWork<'_>,
     clone: &TaggedClone,
-    steps: impl Future<Output = Result<(), Stop>>,
-) -> Result<(), Stop> {
+    steps: impl Future<Output = Result<(), OperationError>>,
+) -> Result<(), OperationError> {
     // A droplet that is no longer ours must not be tagged.
     if clone.check_removable(work).await?.is_none() {
         return Ok(());
@@ -32,7 +32,7 @@ pub async fn with_fresh_reads(
 }
 
 /// Shuts a droplet down and waits until it is off. If that fails, it is still deleted.
-pub async fn shut_down(removal: &Removal<'_>) -> Result<(), Stop> {
+pub async fn shut_down(removal: &Removal<'_>) -> Result<(), OperationError> {
     let Removal { work, clone, .. } = *removal;
     work.check_lock().await?;
     work.enter(Phase::Shutdown);
@@ -60,8 +60,8 @@ pub async fn shut_down(removal: &Removal<'_>) -> Result<(), Stop> {
 
 /// Returns true if an interrupted operation may have requested the shutdown. A second request would block the deletion again.
 pub async fn was_shut_down(removal: &Removal<'_>) -> Result<bool, CloudError> {
-    let Removal { work, clone, terms, .. } = *removal;
-    if !terms.is_resumed {
+    let Removal { work, clone, options, .. } = *removal;
+    if !options.is_resumed {
         return Ok(false);
     }
     let is_shutdown = |action: &DropletAction| action.kind == "shutdown" && action.started_at >= clone.since;
@@ -70,7 +70,11 @@ pub async fn was_shut_down(removal: &Removal<'_>) -> Result<bool, CloudError> {
 
 /// Deletes a clone that has left this load balancer, and waits until it is gone. Load balancer and droplet are read
 /// again right before each attempt.
-pub async fn delete(work: &DropletWork<'_>, clone: &TaggedClone, balancer: Option<&LoadBalancer>) -> Result<(), Stop> {
+pub async fn delete(
+    work: &DropletWork<'_>,
+    clone: &TaggedClone,
+    balancer: Option<&LoadBalancer>,
+) -> Result<(), OperationError> {
     work.enter(Phase::Delete);
     let timeout = work.run.spec.timing.delete;
     let deadline = Instant::now() + timeout;
@@ -96,6 +100,6 @@ pub async fn delete(work: &DropletWork<'_>, clone: &TaggedClone, balancer: Optio
     };
     work.poll(timeout, || work.run.cloud.droplet(clone.id), is_gone).await?.ok_or_else(|| {
         let text = format!("{} still exists {} after its deletion", clone.name, format_duration(timeout));
-        Stop::failed(FailureClass::Api, text)
+        OperationError::failed(FailureClass::Api, text)
     })
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
-use crate::control::scaling::result::Stop;
+use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::DropletWork;
 use crate::io::cloud::DynCloud;
 use crate::io::hook::{CloneCall, Contact, HookError};
@@ -69,15 +69,15 @@ pub async fn pause_or_give_up(
 pub async fn supervise<T>(
     work: &DropletWork<'_>,
     droplet: &Droplet,
-    hooks: BoxFuture<'_, Result<T, Stop>>,
-) -> Result<T, Stop> {
+    hooks: BoxFuture<'_, Result<T, OperationError>>,
+) -> Result<T, OperationError> {
     let watch = async {
         loop {
             work.wait((work.run.spec.timing.step_poll * POLLS_APART).max(work.min_interval())).await?;
             // While the API fails, the hooks go on.
             if work.run.cloud.droplet(droplet.id).await.is_err_and(|error| error.is_not_found()) {
                 let text = format!("{} was deleted while dropscale waited for it", droplet.name);
-                return Err(Stop::failed(FailureClass::Changed, text));
+                return Err(OperationError::failed(FailureClass::Changed, text));
             }
         }
     };

@@ -5,7 +5,7 @@ use super::check::{IfUnrunnable, run_check};
 use super::leave::{FormerPlace, Removal};
 use super::{TaggedClone, balancer, jobs, outside};
 use crate::control::scaling::Phase;
-use crate::control::scaling::result::{Done, HOW_TO_FINISH, Stop};
+use crate::control::scaling::result::{Done, HOW_TO_FINISH, OperationError};
 use crate::control::scaling::run::DropletWork;
 use crate::model::cluster::{ClusterSpec, Droplet, DropletId, Member, Observation};
 use crate::model::policy::Refusal;
@@ -30,7 +30,7 @@ impl Form {
         work: &DropletWork<'_>,
         droplet: &Droplet,
         observation: &Observation,
-    ) -> Result<Option<String>, Stop> {
+    ) -> Result<Option<String>, OperationError> {
         match self {
             Self::Balancer => balancer::join(work, droplet, observation).await,
             Self::Jobs => jobs::join(work, droplet).await.map(|()| None),
@@ -43,7 +43,7 @@ impl Form {
         work: &DropletWork<'_>,
         droplet: &Droplet,
         observation: &Observation,
-    ) -> Result<Option<String>, Stop> {
+    ) -> Result<Option<String>, OperationError> {
         match self {
             Self::Balancer => balancer::resume(work, droplet, observation).await,
             Self::Jobs => Ok(None),
@@ -51,14 +51,24 @@ impl Form {
     }
 
     /// Takes the work away from a droplet that stays. A worker keeps its jobs: nothing would start it again after `clone.drain`.
-    pub async fn step_out(self, work: &DropletWork<'_>, id: DropletId, observation: &Observation) -> Result<(), Stop> {
+    pub async fn step_out(
+        self,
+        work: &DropletWork<'_>,
+        id: DropletId,
+        observation: &Observation,
+    ) -> Result<(), OperationError> {
         let Self::Balancer = self else { return Ok(()) };
         let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
         outside::start_rolling(work, balancer, id).await
     }
 
     /// Undoes [`Self::step_out`], except for its tag.
-    pub async fn step_in(self, work: &DropletWork<'_>, id: DropletId, observation: &Observation) -> Result<(), Stop> {
+    pub async fn step_in(
+        self,
+        work: &DropletWork<'_>,
+        id: DropletId,
+        observation: &Observation,
+    ) -> Result<(), OperationError> {
         let Self::Balancer = self else { return Ok(()) };
         let balancer = observation.require_load_balancer(&work.run.spec).map_err(Refusal::from)?;
         work.enter(Phase::Attach);
@@ -71,7 +81,7 @@ impl Form {
         work: &DropletWork<'_>,
         droplet: &Droplet,
         observation: &Observation,
-    ) -> Result<Option<String>, Stop> {
+    ) -> Result<Option<String>, OperationError> {
         work.enter(Phase::Health);
         match self {
             Self::Balancer => {
@@ -91,7 +101,7 @@ impl Form {
     }
 
     /// Ends a removal early, with the clone finishing its work. Returns `None` if the removal can go on now.
-    pub async fn postpone(self, removal: &Removal<'_>) -> Result<Option<Done>, Stop> {
+    pub async fn postpone(self, removal: &Removal<'_>) -> Result<Option<Done>, OperationError> {
         match self {
             Self::Balancer => Ok(None),
             Self::Jobs => Box::pin(jobs::postpone(removal)).await,
@@ -99,7 +109,7 @@ impl Form {
     }
 
     /// Like [`Self::postpone`], for an addition that is undone. Returns true if the clone is finishing.
-    pub async fn postpone_undoing(self, work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, Stop> {
+    pub async fn postpone_undoing(self, work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, OperationError> {
         match self {
             Self::Balancer => Ok(false),
             Self::Jobs => jobs::postpone_undoing(work, droplet).await,
@@ -107,7 +117,7 @@ impl Form {
     }
 
     /// Makes sure that a clone gets no new work, unless it is needed.
-    pub async fn withdraw(self, removal: &mut Removal<'_>) -> Result<FormerPlace, Stop> {
+    pub async fn withdraw(self, removal: &mut Removal<'_>) -> Result<FormerPlace, OperationError> {
         match self {
             Self::Balancer => balancer::withdraw(removal).await,
             Self::Jobs => Ok(FormerPlace::of(removal, &*removal.read_if_spare().await?)),
@@ -115,7 +125,7 @@ impl Form {
     }
 
     /// Waits until the work that a clone has accepted is done. A worker has done that while it was finishing.
-    pub async fn drain(self, removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(), Stop> {
+    pub async fn drain(self, removal: &mut Removal<'_>, place: &FormerPlace) -> Result<(), OperationError> {
         match self {
             Self::Balancer => balancer::drain(removal, place).await,
             Self::Jobs => Ok(()),
@@ -128,7 +138,7 @@ impl Form {
         work: &DropletWork<'_>,
         clone: &TaggedClone,
         droplet: &Droplet,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), OperationError> {
         match self {
             Self::Balancer => Ok(()),
             Self::Jobs => Box::pin(jobs::require_idle(work, clone, droplet)).await,
@@ -136,7 +146,7 @@ impl Form {
     }
 
     /// Gives a clone work again after its removal was cancelled.
-    pub async fn take_back(self, removal: &Removal<'_>, observation: Observation) -> Result<(), Stop> {
+    pub async fn take_back(self, removal: &Removal<'_>, observation: Observation) -> Result<(), OperationError> {
         match self {
             Self::Balancer => balancer::take_back(removal, observation).await,
             Self::Jobs => Ok(()),
@@ -160,13 +170,17 @@ impl Form {
     }
 
     /// Adds to an error what remains of a clone that gets no work any more.
-    pub fn explain_unfinished(self, TaggedClone { id, name, tag, .. }: &TaggedClone, stop: Stop) -> Stop {
+    pub fn explain_unfinished(
+        self,
+        TaggedClone { id, name, tag, .. }: &TaggedClone,
+        stop: OperationError,
+    ) -> OperationError {
         let remains = match (self, &stop) {
             (Self::Jobs, _) => format!("is still billed. {HOW_TO_FINISH}"),
-            (Self::Balancer, Stop::Failed { .. }) => {
+            (Self::Balancer, OperationError::Failed { .. }) => {
                 format!("has left the load balancer and is still billed. {HOW_TO_FINISH}")
             }
-            (Self::Balancer, Stop::Refused(_)) => format!(
+            (Self::Balancer, OperationError::Refused(_)) => format!(
                 "was being removed. To keep it, power it on, attach it to the load balancer and remove its tag {tag}. \
                  Otherwise delete it"
             ),

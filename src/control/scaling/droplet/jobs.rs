@@ -7,10 +7,10 @@ use jiff::Timestamp;
 
 use super::check::{IfUnrunnable, run_check};
 use super::leave::{FINISHING, Removal};
-use super::{TaggedClone, last_words};
+use super::{TaggedClone, final_logs};
 use crate::control::scaling::Phase;
-use crate::control::scaling::result::{Done, Stop};
-use crate::control::scaling::run::{DropletWork, Remains};
+use crate::control::scaling::result::{Done, OperationError};
+use crate::control::scaling::run::{DropletWork, Leftover};
 use crate::io::cloud::{ActionStatus, CloudError, DropletAction, DynCloud};
 use crate::io::hook::{CloneCall, HookError, Hooks};
 use crate::model::cluster::{
@@ -24,7 +24,7 @@ const BUSY: i32 = 75;
 /// The drain command may run this long, even if `clone.drain_timeout` is shorter.
 const SHORTEST_LIMIT: Duration = Duration::from_secs(60);
 
-pub async fn join(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), Stop> {
+pub async fn join(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), OperationError> {
     work.enter(Phase::Health);
     // As the health check, one that cannot run is unknown. That must not stop scaling, and it blocks a release.
     run_check(work, droplet, IfUnrunnable::Pass).await
@@ -42,24 +42,32 @@ fn must_drain(work: &DropletWork<'_>, droplet: &Droplet) -> bool {
 }
 
 /// Fails if stopping this droplet could interrupt a job. Without a drain command, only a requested removal may do that.
-pub async fn require_idle(work: &DropletWork<'_>, clone: &TaggedClone, droplet: &Droplet) -> Result<(), Stop> {
+pub async fn require_idle(
+    work: &DropletWork<'_>,
+    clone: &TaggedClone,
+    droplet: &Droplet,
+) -> Result<(), OperationError> {
     // It could take a job between this check and the request. One that is overdue is not waited for.
     let age = elapsed(clone.since.min(droplet.created_at), work.run.cloud.clock().now());
     let is_booting = droplet.status == DropletStatus::New && age < work.run.spec.timing.boot;
     if is_booting {
         let text = format!("{} is still booting, and can take jobs at any moment", droplet.name);
-        return Err(Stop::failed(FailureClass::Changed, text));
+        return Err(OperationError::failed(FailureClass::Changed, text));
     }
     let is_undone = droplet.pending().is_some() && droplet.draining().is_none();
     let may_work = must_drain(work, droplet) || (is_undone && may_have_jobs(work, droplet));
     if may_work || was_restarted(work, droplet).await? || has_booted_meanwhile(work, clone, droplet).await? {
-        return Err(Stop::failed(FailureClass::Changed, format!("{} may have jobs by now", droplet.name)));
+        return Err(OperationError::failed(FailureClass::Changed, format!("{} may have jobs by now", droplet.name)));
     }
     Ok(())
 }
 
 /// Reads a finishing clone again after its actions, which can take long. Refuses if a person has kept it meanwhile.
-async fn has_booted_meanwhile(work: &DropletWork<'_>, clone: &TaggedClone, droplet: &Droplet) -> Result<bool, Stop> {
+async fn has_booted_meanwhile(
+    work: &DropletWork<'_>,
+    clone: &TaggedClone,
+    droplet: &Droplet,
+) -> Result<bool, OperationError> {
     if droplet.finishing().is_none() {
         return Ok(false);
     }
@@ -67,7 +75,7 @@ async fn has_booted_meanwhile(work: &DropletWork<'_>, clone: &TaggedClone, dropl
 }
 
 /// Returns true if a droplet is booting, or may have booted since it was reported idle. Its workers then run again.
-async fn was_restarted(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, Stop> {
+async fn was_restarted(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, OperationError> {
     let Some(report) = droplet.draining().filter(|_| droplet.finishing().is_some()) else { return Ok(false) };
     let actions = work.read(|| work.run.cloud.actions(droplet.id)).await?.unwrap_or_default();
     let is_restart = |action: &DropletAction| match action.kind.as_str() {
@@ -80,8 +88,8 @@ async fn was_restarted(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool
 }
 
 /// Marks a clone as finishing instead of removing it. Returns `None` if the removal can go on now.
-pub async fn postpone(removal: &Removal<'_>) -> Result<Option<Done>, Stop> {
-    let Removal { work, clone, terms, .. } = *removal;
+pub async fn postpone(removal: &Removal<'_>) -> Result<Option<Done>, OperationError> {
+    let Removal { work, clone, options, .. } = *removal;
     let Some(droplet) = work.read_droplet(clone.id).await? else { return Ok(None) };
     let is_marked = droplet.finishing().is_some();
     // The undoing of an addition can be interrupted while the clone has both tags.
@@ -93,23 +101,23 @@ pub async fn postpone(removal: &Removal<'_>) -> Result<Option<Done>, Stop> {
     }
     let has_failed = match clone.require_removable(work.run, &droplet) {
         // The rest of the removal takes its tag away.
-        Err(_) if terms.is_resumed && !is_marked => return Ok(None),
+        Err(_) if options.is_resumed && !is_marked => return Ok(None),
         Err(refusal) if !is_marked => return Err(refusal.into()),
-        _ if terms.is_resumed => false,
+        _ if options.is_resumed => false,
         _ => {
             let seen = removal.read_if_spare().await?;
-            seen.member(clone.id).is_some_and(|member| last_words::has_failed(member, &seen, &work.run.spec))
+            seen.member(clone.id).is_some_and(|member| final_logs::has_failed(member, &seen, &work.run.spec))
         }
     };
     mark_finishing(work, &droplet).await?;
     if has_failed {
-        last_words::keep(work, &droplet).await;
+        final_logs::keep(work, &droplet).await;
     }
     Ok(Some(Done::new(&clone.name, FINISHING)))
 }
 
 /// Marks a new clone as finishing instead of deleting it. It takes jobs as soon as it has booted, even if it fails its check.
-pub async fn postpone_undoing(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, Stop> {
+pub async fn postpone_undoing(work: &DropletWork<'_>, droplet: &Droplet) -> Result<bool, OperationError> {
     if !may_have_jobs(work, droplet) {
         return Ok(false);
     }
@@ -117,13 +125,13 @@ pub async fn postpone_undoing(work: &DropletWork<'_>, droplet: &Droplet) -> Resu
         return Err(Refusal::NoDrainCommand.into());
     }
     mark_finishing(work, droplet).await?;
-    last_words::keep(work, droplet).await;
+    final_logs::keep(work, droplet).await;
     Ok(true)
 }
 
 /// Gives a clone the finishing tag, in place of those of other operations. Waits until lists show that, because the next removal
 /// must not count on this clone.
-async fn mark_finishing(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), Stop> {
+async fn mark_finishing(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(), OperationError> {
     work.enter(Phase::Mark);
     if droplet.finishing().is_none() {
         // It is left from a removal that a person has ended.
@@ -132,7 +140,7 @@ async fn mark_finishing(work: &DropletWork<'_>, droplet: &Droplet) -> Result<(),
         }
         work.tag(&work.run.operation_tag(work.index).finishing(), droplet.id).await?;
     }
-    work.set_remains(Some(Remains::Visible));
+    work.set_leftover(Some(Leftover::Visible));
     let is_other = |tag: &&String| OperationTag::is_unfinished(tag) && OperationTag::parse_finishing(tag).is_none();
     for tag in droplet.tags.iter().filter(is_other) {
         work.untag(tag, droplet.id).await?;

@@ -4,18 +4,18 @@
 use tokio::time::{sleep, timeout};
 
 use super::leave::{FINISHING, KEPT, REMOVED};
-use super::{Form, TaggedClone, balancer, check, creation, deletion, last_words, prepare};
+use super::{Form, TaggedClone, balancer, check, creation, deletion, final_logs, prepare};
 use crate::control::scaling::Phase;
-use crate::control::scaling::result::{Achievement, Done, DropletResult, HOW_TO_FINISH, Stop};
-use crate::control::scaling::run::{BackoffScope, DropletWork, Remains};
+use crate::control::scaling::result::{Done, DropletResult, HOW_TO_FINISH, OperationError, ResultText};
+use crate::control::scaling::run::{BackoffScope, DropletWork, Leftover};
 use crate::io::cloud::{DynCloud, NewDroplet};
 use crate::model::cluster::{DropletId, FailureClass, Observation, OperationTag, Role, UNPREPARED_TAG};
 use crate::model::policy::Refusal;
 
-const SERVING: Achievement = Achievement::new(["is serving", "are serving"]);
+const SERVING: ResultText = ResultText::new(["is serving", "are serving"]);
 
 /// DigitalOcean has not created the clone yet. A later operation brings it into service.
-const CREATING: Achievement = Achievement::unfinished([
+const CREATING: ResultText = ResultText::unfinished([
     "is still being created, and will be put into service later",
     "are still being created, and will be put into service later",
 ]);
@@ -52,21 +52,21 @@ pub async fn add(
 pub async fn bring_into_service(work: &DropletWork<'_>, clone: &TaggedClone, readiness: Readiness) -> DropletResult {
     match boot_and_join(work, clone, readiness).await {
         Ok(done) => Ok(done),
-        Err(Stop::Failed { class: FailureClass::Health, text }) if is_mass_failure(work).await => {
+        Err(OperationError::Failed { class: FailureClass::Health, text }) if is_mass_failure(work).await => {
             finish_addition(work, clone).await;
             let why = "most droplets are failing and the health check itself may be wrong";
             let kept = Done::new(&clone.name, KEPT).and(Some(format!("{text}, but {why}")));
             // Unless overload explains that, the backoff of this failure has to stop further additions.
             let is_failure =
-                !Form::of(&work.run.spec).fails_from_overload() && work.run.terms.backoff == BackoffScope::Scaling;
-            if is_failure { Err(Stop::failed(FailureClass::Health, kept.text())) } else { Ok(kept) }
+                !Form::of(&work.run.spec).fails_from_overload() && work.run.options.backoff == BackoffScope::Scaling;
+            if is_failure { Err(OperationError::failed(FailureClass::Health, kept.text())) } else { Ok(kept) }
         }
         // While the API fails, the state of the droplet is unknown and it cannot be removed.
-        Err(stop @ Stop::Failed { class: FailureClass::Api, .. }) => Err(stop.and(HOW_TO_FINISH)),
+        Err(stop @ OperationError::Failed { class: FailureClass::Api, .. }) => Err(stop.and(HOW_TO_FINISH)),
         Err(stop) => Err(match (stop, undo_addition(work, clone).await) {
-            (Stop::Refused(refusal), Ok(_)) => Stop::Refused(refusal),
+            (OperationError::Refused(refusal), Ok(_)) => OperationError::Refused(refusal),
             (stop, Ok(undone)) => stop.and(&undone.text()),
-            (stop, Err(remains)) => stop.and(&remains.text()),
+            (stop, Err(rest)) => stop.and(&rest.text()),
         }),
     }
 }
@@ -80,8 +80,8 @@ async fn boot_and_join(work: &DropletWork<'_>, clone: &TaggedClone, readiness: R
     work.enter(Phase::Boot);
     let droplet = creation::boot(work, clone).await;
     // Unless the API failed, we have seen the droplet or know that it is gone.
-    if !matches!(droplet, Err(Stop::Failed { class: FailureClass::Api, .. })) {
-        work.set_remains(Some(Remains::Visible));
+    if !matches!(droplet, Err(OperationError::Failed { class: FailureClass::Api, .. })) {
+        work.set_leftover(Some(Leftover::Visible));
     }
     let Some(droplet) = droplet? else {
         clone.require_ours(work).await?;
@@ -99,7 +99,9 @@ async fn boot_and_join(work: &DropletWork<'_>, clone: &TaggedClone, readiness: R
     let droplet = clone.require_ours(work).await?.unwrap_or(droplet);
     let intake = observation.require_intake(&work.run.spec).map_err(Refusal::from)?;
     let mut remark = match (Box::pin(Form::of(&work.run.spec).join(work, &droplet, &observation)).await, &late_start) {
-        (Err(stop @ Stop::Failed { class: FailureClass::Health, .. }), Some(cause)) => return Err(stop.and(cause)),
+        (Err(stop @ OperationError::Failed { class: FailureClass::Health, .. }), Some(cause)) => {
+            return Err(stop.and(cause));
+        }
         (joined, _) => joined?,
     };
     if let Some(project) = intake.project(&work.run.spec)
@@ -114,7 +116,7 @@ async fn boot_and_join(work: &DropletWork<'_>, clone: &TaggedClone, readiness: R
 
 /// Refuses if there are too many clones: two controllers may have created one at the same time. Of the clones that are
 /// being added, the newest ones are removed. Guests do not count.
-fn check_maximum(work: &DropletWork<'_>, observation: &Observation, clone: &TaggedClone) -> Result<(), Stop> {
+fn check_maximum(work: &DropletWork<'_>, observation: &Observation, clone: &TaggedClone) -> Result<(), OperationError> {
     let has_precedence = |id: DropletId, is_pending: bool| id != clone.id && !(is_pending && id > clone.id);
     let members = observation.members.iter().filter(|member| member.role != Role::Guest);
     let others = members.filter(|member| has_precedence(member.droplet.id, member.is_pending())).count();
@@ -148,22 +150,22 @@ async fn finish_addition(work: &DropletWork<'_>, clone: &TaggedClone) {
 pub async fn undo_addition(work: &DropletWork<'_>, clone: &TaggedClone) -> DropletResult {
     let done = match remove_addition(work, clone).await {
         Ok(achievement) => Done::new(&clone.name, achievement),
-        Err(Stop::Refused(refusal)) => {
+        Err(OperationError::Refused(refusal)) => {
             // It was protected or changed manually. From now on it is reported like any other clone.
             clone.delete_pending_tag(work).await;
             Done::new(&clone.name, KEPT).and(Some(refusal.to_string()))
         }
-        Err(Stop::Failed { class, text }) => {
+        Err(OperationError::Failed { class, text }) => {
             let text = format!("{} (droplet {}) could not be removed: {text}", clone.name, clone.id);
-            return Err(Stop::failed(class, text).and(HOW_TO_FINISH));
+            return Err(OperationError::failed(class, text).and(HOW_TO_FINISH));
         }
     };
-    work.set_remains(None);
+    work.set_leftover(None);
     Ok(done)
 }
 
 /// Keeps the pending tag of a droplet that cannot be found: it may reappear. Unused tags are deleted later.
-async fn remove_addition(work: &DropletWork<'_>, clone: &TaggedClone) -> Result<Achievement, Stop> {
+async fn remove_addition(work: &DropletWork<'_>, clone: &TaggedClone) -> Result<ResultText, OperationError> {
     let Some(droplet) = clone.check_removable(work).await? else { return Ok(REMOVED) };
     if Form::of(&work.run.spec).postpone_undoing(work, &droplet).await? {
         return Ok(FINISHING);
@@ -173,7 +175,7 @@ async fn remove_addition(work: &DropletWork<'_>, clone: &TaggedClone) -> Result<
     if let Some(balancer) = &observation.load_balancer {
         balancer::detach(work, balancer, clone.id).await?;
     }
-    last_words::keep(work, &droplet).await;
+    final_logs::keep(work, &droplet).await;
     deletion::with_fresh_reads(work, clone, deletion::delete(work, clone, observation.load_balancer.as_ref())).await?;
     work.enter(Phase::Cleanup);
     clone.delete_pending_tag(work).await;

@@ -4,28 +4,28 @@
 
 use tokio::sync::MutexGuard as AsyncMutexGuard;
 
-use super::{Form, TaggedClone, deletion, last_words, minimum};
+use super::{Form, TaggedClone, deletion, final_logs, minimum};
 use crate::control::scaling::Phase;
-use crate::control::scaling::result::{Achievement, Done, DropletResult, HOW_TO_FINISH, Stop};
-use crate::control::scaling::run::{DropletWork, Remains};
+use crate::control::scaling::result::{Done, DropletResult, HOW_TO_FINISH, OperationError, ResultText};
+use crate::control::scaling::run::{DropletWork, Leftover};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{Droplet, DropletStatus, FailureClass, LoadBalancer, Member, Observation};
 
-pub const REMOVED: Achievement = Achievement::new(["was removed", "were removed"]);
+pub const REMOVED: ResultText = ResultText::new(["was removed", "were removed"]);
 /// A later operation removes the clone.
-pub const FINISHING: Achievement =
-    Achievement::unfinished(["will be removed after its last job", "will be removed after their last jobs"]);
+pub const FINISHING: ResultText =
+    ResultText::unfinished(["will be removed after its last job", "will be removed after their last jobs"]);
 /// The clone was to be removed, but is needed or protected.
-pub const KEPT: Achievement = Achievement::new(["was kept", "were kept"]);
+pub const KEPT: ResultText = ResultText::new(["was kept", "were kept"]);
 
 /// What a removal may do.
 #[derive(Debug, Clone, Copy)]
-pub struct RemovalTerms {
+pub struct RemovalOptions {
     /// True if an earlier operation has marked the clone. It may also have detached it, or shut it down.
     pub is_resumed: bool,
     /// Which clones may be outside the load balancer already. Others were taken out by someone who may want to keep them.
     pub detached: DetachedClones,
-    /// True if it goes on while most droplets are failing.
+    /// Allows the removal even when most droplets are unhealthy.
     pub despite_mass_failure: bool,
     /// True if all clones of the operation leave at the same time, so that none of them counts towards the minimum.
     pub is_simultaneous: bool,
@@ -38,7 +38,7 @@ pub enum DetachedClones {
     All,
 }
 
-impl RemovalTerms {
+impl RemovalOptions {
     /// Autoscaling has chosen the clone.
     pub const AUTOMATIC: Self =
         Self { is_resumed: false, detached: DetachedClones::None, despite_mass_failure: false, is_simultaneous: false };
@@ -68,7 +68,7 @@ impl FormerPlace {
         let had_left = balancer.as_ref().is_some_and(|balancer| !balancer.has(clone.id));
         let may_serve = |member| minimum::may_serve(member, observation, &work.run.spec);
         let failed =
-            observation.member(clone.id).filter(|member| last_words::has_failed(member, observation, &work.run.spec));
+            observation.member(clone.id).filter(|member| final_logs::has_failed(member, observation, &work.run.spec));
         let failed = failed.map(|member| Box::new(member.droplet.clone()));
         Self { balancer, had_left, served: observation.member(clone.id).is_some_and(may_serve), failed }
     }
@@ -77,25 +77,25 @@ impl FormerPlace {
 pub struct Removal<'a> {
     pub work: &'a DropletWork<'a>,
     pub clone: &'a TaggedClone,
-    pub terms: RemovalTerms,
+    pub options: RemovalOptions,
     form: Form,
     /// True if cancelling it has to attach the clone again.
     pub has_detached: bool,
 }
 
 impl<'a> Removal<'a> {
-    pub fn new(work: &'a DropletWork<'a>, clone: &'a TaggedClone, terms: RemovalTerms) -> Self {
-        Self { work, clone, terms, form: Form::of(&work.run.spec), has_detached: false }
+    pub fn new(work: &'a DropletWork<'a>, clone: &'a TaggedClone, options: RemovalOptions) -> Self {
+        Self { work, clone, options, form: Form::of(&work.run.spec), has_detached: false }
     }
 
     /// Removes the clone. If it cannot leave, it stays. The next one has its turn as soon as this one gets no new work.
     pub async fn run(mut self, turn: Option<AsyncMutexGuard<'_, ()>>) -> DropletResult {
-        let Self { work, clone, terms, form, .. } = self;
+        let Self { work, clone, options, form, .. } = self;
         if let Some(done) = form.postpone(&self).await? {
             return Ok(done);
         }
-        work.set_remains(Some(Remains::Visible));
-        if !terms.is_resumed {
+        work.set_leftover(Some(Leftover::Visible));
+        if !options.is_resumed {
             work.enter(Phase::Mark);
             if let Err(stop) = work.tag(&clone.tag, clone.id).await {
                 return Err(self.cancel(stop).await);
@@ -112,14 +112,14 @@ impl<'a> Removal<'a> {
                     work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
                     return Ok(Done::new(&clone.name, REMOVED));
                 }
-                Err(Stop::Refused(refusal)) if refusal.needs_clone() => Stop::Refused(refusal),
+                Err(OperationError::Refused(refusal)) if refusal.needs_clone() => OperationError::Refused(refusal),
                 Err(stop) => return Err(form.explain_unfinished(clone, stop)),
             },
             Err(stop) => stop,
         };
         match self.cancel(stop).await {
             // The removal was planned by an earlier operation, so keeping the clone is a success.
-            Stop::Refused(refusal) if terms.is_resumed && refusal.needs_clone() => {
+            OperationError::Refused(refusal) if options.is_resumed && refusal.needs_clone() => {
                 Ok(Done::new(&clone.name, KEPT).and(Some(refusal.to_string())))
             }
             stop => Err(stop),
@@ -127,7 +127,7 @@ impl<'a> Removal<'a> {
     }
 
     /// Takes new work away from the clone unless it is needed. Returns `None` if it is gone.
-    async fn withdraw(&mut self) -> Result<Option<FormerPlace>, Stop> {
+    async fn withdraw(&mut self) -> Result<Option<FormerPlace>, OperationError> {
         if self.clone.check_removable(self.work).await?.is_none() {
             return Ok(None);
         }
@@ -135,17 +135,17 @@ impl<'a> Removal<'a> {
     }
 
     /// Refuses if the clone turns out to be needed before it is shut down.
-    async fn drain_and_delete(&mut self, place: Option<FormerPlace>) -> Result<(), Stop> {
+    async fn drain_and_delete(&mut self, place: Option<FormerPlace>) -> Result<(), OperationError> {
         let Some(place) = place else { return Ok(()) };
         self.form.drain(self, &place).await?;
         if let Some(droplet) = &place.failed {
-            last_words::keep(self.work, droplet).await;
+            final_logs::keep(self.work, droplet).await;
         }
         deletion::with_fresh_reads(self.work, self.clone, self.shut_down_and_delete(&place)).await
     }
 
-    async fn shut_down_and_delete(&mut self, place: &FormerPlace) -> Result<(), Stop> {
-        let Self { work, clone, terms, form, .. } = *self;
+    async fn shut_down_and_delete(&mut self, place: &FormerPlace) -> Result<(), OperationError> {
+        let Self { work, clone, options, form, .. } = *self;
         // The other droplets may have failed while it drained.
         if place.served {
             self.check_others(&*work.read_cluster().await?)?;
@@ -154,7 +154,7 @@ impl<'a> Removal<'a> {
         }
         // The droplet may have been changed manually while it drained.
         let Some(droplet) = clone.check_removable(work).await? else { return Ok(()) };
-        if place.had_left && terms.is_resumed {
+        if place.had_left && options.is_resumed {
             self.check_last_resort(&droplet).await.inspect_err(|_| self.has_detached = true)?;
         }
         form.require_idle(work, clone, &droplet).await?;
@@ -171,28 +171,29 @@ impl<'a> Removal<'a> {
 
     /// Ends the removal early and returns the reason with what remains. A clone that was changed manually is left as it is; any
     /// other gets work again. If that fails it keeps its draining tag.
-    async fn cancel(&self, stop: Stop) -> Stop {
+    async fn cancel(&self, stop: OperationError) -> OperationError {
         let Self { work, clone, .. } = *self;
         if let Err(lock_lost) = work.check_lock().await {
             return lock_lost.and(HOW_TO_FINISH);
         }
-        let is_changed = matches!(&stop, Stop::Refused(refusal) if !refusal.needs_clone());
-        let is_left_alone = is_changed || matches!(clone.check_removable(work).await, Ok(None) | Err(Stop::Refused(_)));
+        let is_changed = matches!(&stop, OperationError::Refused(refusal) if !refusal.needs_clone());
+        let is_left_alone =
+            is_changed || matches!(clone.check_removable(work).await, Ok(None) | Err(OperationError::Refused(_)));
         if !is_left_alone && self.take_back().await.is_err() {
             return stop.and(&format!("{} is only partly removed. {HOW_TO_FINISH}", clone.name));
         }
         work.run.attempt(work.run.cloud.delete_tag(&clone.tag)).await;
-        work.set_remains(None);
+        work.set_leftover(None);
         match stop {
-            Stop::Refused(refusal) => Stop::Refused(refusal),
-            failed @ Stop::Failed { .. } => failed.and(&format!("{} was not removed", clone.name)),
+            OperationError::Refused(refusal) => OperationError::Refused(refusal),
+            failed @ OperationError::Failed { .. } => failed.and(&format!("{} was not removed", clone.name)),
         }
     }
 
-    async fn take_back(&self) -> Result<(), Stop> {
+    async fn take_back(&self) -> Result<(), OperationError> {
         let observation = self.work.run.reader.lock().await.observer.read().await?;
         if observation.member(self.clone.id).is_some_and(Member::is_off) {
-            return Err(Stop::failed(FailureClass::Attach, "it is off"));
+            return Err(OperationError::failed(FailureClass::Attach, "it is off"));
         }
         self.form.take_back(self, observation).await
     }

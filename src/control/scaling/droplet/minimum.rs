@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use super::deletion;
 use super::leave::Removal;
-use crate::control::scaling::result::Stop;
+use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::lock;
 use crate::model::cluster::{ClusterSpec, Droplet, DropletStatus, Health, Member, Membership, Observation, elapsed};
 use crate::model::policy::Refusal;
 
 impl Removal<'_> {
     /// Reads the cluster, and refuses if the clone is needed: others may have failed since the plan was made.
-    pub async fn read_if_spare(&self) -> Result<Arc<Observation>, Stop> {
+    pub async fn read_if_spare(&self) -> Result<Arc<Observation>, OperationError> {
         let observation = self.work.read_cluster().await?;
         self.check_minimum(&observation)?;
         Ok(observation)
@@ -31,7 +31,7 @@ impl Removal<'_> {
     /// Refuses unless enough healthy droplets serve without this one.
     pub fn check_others(&self, observation: &Observation) -> Result<(), Refusal> {
         let mut leaving = BTreeSet::from([self.clone.id]);
-        if self.terms.is_simultaneous {
+        if self.options.is_simultaneous {
             leaving.extend(lock(&self.work.run.state).droplets());
         }
         let min = self.work.run.policy.in_force(observation).min;
@@ -42,12 +42,12 @@ impl Removal<'_> {
     }
 
     fn check_mass_failure(&self, observation: &Observation) -> Result<(), Refusal> {
-        let failure = observation.mass_failure().filter(|_| !self.terms.despite_mass_failure);
+        let failure = observation.mass_failure().filter(|_| !self.options.despite_mass_failure);
         failure.map_or(Ok(()), |failure| Err(Refusal::MassFailure(failure)))
     }
 
     /// Refuses if nothing serves by now, and a clone that an earlier operation has detached still could.
-    pub async fn check_last_resort(&self, droplet: &Droplet) -> Result<(), Stop> {
+    pub async fn check_last_resort(&self, droplet: &Droplet) -> Result<(), OperationError> {
         if droplet.status != DropletStatus::Active || droplet.pending().is_some() {
             return Ok(());
         }

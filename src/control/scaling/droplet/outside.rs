@@ -3,7 +3,7 @@
 
 use super::balancer::{self, HealthResults};
 use crate::control::scaling::Phase;
-use crate::control::scaling::result::{Achievement, Done, DropletResult, Stop};
+use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::DropletWork;
 use crate::model::cluster::{
     ClusterSpec, DETACHED_TAG, Droplet, DropletId, Health, LoadBalancer, Member, Observation, PROTECT_TAG, RETIRED_TAG,
@@ -11,10 +11,10 @@ use crate::model::cluster::{
 };
 use crate::model::policy::Refusal;
 
-const DETACHED: Achievement = Achievement::new(["no longer gets requests"; 2]);
-const ATTACHED: Achievement = Achievement::new(["gets requests again", "get requests again"]);
-pub const STAYED_OUT: Achievement =
-    Achievement::new(["stays outside the load balancer", "stay outside the load balancer"]);
+const DETACHED: ResultText = ResultText::new(["no longer gets requests"; 2]);
+const ATTACHED: ResultText = ResultText::new(["gets requests again", "get requests again"]);
+pub const STAYED_OUT: ResultText =
+    ResultText::new(["stays outside the load balancer", "stay outside the load balancer"]);
 
 /// Returns true if a droplet gets work, and is not known to fail it.
 pub fn answers(id: DropletId, observation: &Observation) -> bool {
@@ -55,7 +55,7 @@ pub async fn take_out(work: &DropletWork<'_>, member: &Member) -> DropletResult 
 }
 
 /// Keeps scaling from removing a clone while it is outside the load balancer.
-pub async fn protect_outside(work: &DropletWork<'_>, member: &Member) -> Result<(), Stop> {
+pub async fn protect_outside(work: &DropletWork<'_>, member: &Member) -> Result<(), OperationError> {
     if needs_protection(member, &work.run.spec) {
         // In this order, the protection is always known to be ours.
         work.tag(DETACHED_TAG, member.droplet.id).await?;
@@ -65,7 +65,7 @@ pub async fn protect_outside(work: &DropletWork<'_>, member: &Member) -> Result<
 }
 
 /// Ends the protection of a clone that was taken out.
-async fn unprotect(work: &DropletWork<'_>, id: DropletId) -> Result<(), Stop> {
+async fn unprotect(work: &DropletWork<'_>, id: DropletId) -> Result<(), OperationError> {
     for tag in [PROTECT_TAG, DETACHED_TAG] {
         work.untag(tag, id).await?;
     }
@@ -101,7 +101,11 @@ pub async fn put_back(
 }
 
 /// Takes a droplet out for a task, and lets its connections end. Any later operation puts it back.
-pub async fn start_rolling(work: &DropletWork<'_>, balancer: &LoadBalancer, id: DropletId) -> Result<(), Stop> {
+pub async fn start_rolling(
+    work: &DropletWork<'_>,
+    balancer: &LoadBalancer,
+    id: DropletId,
+) -> Result<(), OperationError> {
     work.enter(Phase::Detach);
     work.tag(ROLLING_TAG, id).await?;
     balancer::detach(work, balancer, id).await?;

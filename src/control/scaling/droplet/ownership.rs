@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use crate::control::scaling::plan::PlannedDroplet;
-use crate::control::scaling::result::Stop;
+use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Run};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{Droplet, DropletId, FailureClass, Observation, OperationTag, Role, format_duration};
@@ -39,7 +39,7 @@ impl TaggedClone {
 
     /// Reads a clone that is being added. Refuses if a person has disowned it, or if the operation has ended already: lists are
     /// updated late.
-    pub async fn require_ours(&self, work: &DropletWork<'_>) -> Result<Option<Droplet>, Stop> {
+    pub async fn require_ours(&self, work: &DropletWork<'_>) -> Result<Option<Droplet>, OperationError> {
         let Some(droplet) = work.read_droplet(self.id).await? else { return Ok(None) };
         let why = match droplet.role(&work.run.spec, work.run.base()) {
             Role::Clone if droplet.has_tag(&self.tag) => return Ok(Some(droplet)),
@@ -51,7 +51,7 @@ impl TaggedClone {
 
     /// Reads a clone that is about to be removed, and refuses unless it is still ours to remove: it has the tags of the
     /// operation and of the cluster, and is neither protected nor the base droplet of another machine. Returns `None` if it is gone.
-    pub async fn check_removable(&self, work: &DropletWork<'_>) -> Result<Option<Droplet>, Stop> {
+    pub async fn check_removable(&self, work: &DropletWork<'_>) -> Result<Option<Droplet>, OperationError> {
         let Some(droplet) = work.read_droplet(self.id).await? else { return Ok(None) };
         self.require_removable(work.run, &droplet)?;
         self.require_shown(work)?;
@@ -62,12 +62,12 @@ impl TaggedClone {
     }
 
     /// Fails if no response has shown a tag of this removal. Then they are too old to tell what a person wants.
-    fn require_shown(&self, work: &DropletWork<'_>) -> Result<(), Stop> {
+    fn require_shown(&self, work: &DropletWork<'_>) -> Result<(), OperationError> {
         let is_of_removal = |tag: &String| *tag == self.tag || OperationTag::parse_last_check(tag).is_some();
         let Some(tag) = work.run.cloud.missing_tags(self.id).into_iter().find(is_of_removal) else { return Ok(()) };
         let time = format_duration(work.run.spec.timing.longest_lag());
         let text = format!("{} got the tag {tag}, but the API did not show it within {time}", self.name);
-        Err(Stop::failed(FailureClass::Api, text))
+        Err(OperationError::failed(FailureClass::Api, text))
     }
 
     /// Like [`Self::check_removable`], for a clone that has no tag of the operation yet.

@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::first_login::{NotReady, pause_or_give_up, supervise, wait_until_ready};
 use super::{Form, TaggedClone};
-use crate::control::scaling::result::Stop;
+use crate::control::scaling::result::OperationError;
 use crate::control::scaling::run::{DropletWork, Run, lock};
 use crate::io::cloud::DynCloud;
 use crate::io::hook::{CloneCall, Contact, HookEnd, HookError, Preparation};
@@ -29,7 +29,7 @@ const CAUSES_IN_OUTPUT: [(&str, &str); 2] = [
     ),
 ];
 
-pub async fn prepare(work: &DropletWork<'_>, clone: &TaggedClone, droplet: &Droplet) -> Result<(), Stop> {
+pub async fn prepare(work: &DropletWork<'_>, clone: &TaggedClone, droplet: &Droplet) -> Result<(), OperationError> {
     let preparation = work.run.preparation();
     let preparation = &preparation.ok_or_else(|| failed(droplet, "`clone.prepare` is not set on this machine"))?;
     // The pending tag is the same for every machine that continues this addition.
@@ -45,8 +45,8 @@ pub async fn prepare(work: &DropletWork<'_>, clone: &TaggedClone, droplet: &Drop
     work.untag(UNPREPARED_TAG, droplet.id).await
 }
 
-fn failed(droplet: &Droplet, why: &str) -> Stop {
-    Stop::failed(FailureClass::Boot, format!("{} could not be prepared: {why}", droplet.name))
+fn failed(droplet: &Droplet, why: &str) -> OperationError {
+    OperationError::failed(FailureClass::Boot, format!("{} could not be prepared: {why}", droplet.name))
 }
 
 /// The preparation of one clone.
@@ -59,7 +59,7 @@ struct Preparing<'a> {
 }
 
 impl Preparing<'_> {
-    async fn run(&self) -> Result<HookEnd, Stop> {
+    async fn run(&self) -> Result<HookEnd, OperationError> {
         if !self.preparation.command.is_remote() {
             return Ok(self.run_once().await);
         }
@@ -92,7 +92,7 @@ impl Preparing<'_> {
     }
 
     /// A worker has a tag for as long as a run may start it. That is of no use if the droplet cannot be asked.
-    async fn run_marked(&self, is_another_running: Option<bool>) -> Result<HookEnd, Stop> {
+    async fn run_marked(&self, is_another_running: Option<bool>) -> Result<HookEnd, OperationError> {
         let (work, tag) = (self.work, self.addition.preparing());
         if matches!(Form::of(&work.run.spec), Form::Balancer) || is_another_running.is_none() {
             work.check_lock().await?;
@@ -109,7 +109,7 @@ impl Preparing<'_> {
     }
 
     /// Returns the last answer of [`Self::is_running`].
-    async fn wait_for_end(&self, deadline: Instant) -> Result<Option<bool>, Stop> {
+    async fn wait_for_end(&self, deadline: Instant) -> Result<Option<bool>, OperationError> {
         loop {
             let is_last = Instant::now() >= deadline;
             let is_running = self.is_running().await?;
@@ -121,7 +121,7 @@ impl Preparing<'_> {
     }
 
     /// Asks the droplet whether an earlier run goes on. Returns `None` if its dispatcher does not know the question.
-    async fn is_running(&self) -> Result<Option<bool>, Stop> {
+    async fn is_running(&self) -> Result<Option<bool>, OperationError> {
         let (hooks, mut contact) = (&self.work.run.hooks, Contact::default());
         loop {
             match contact.attempt(hooks.is_running(self.droplet, &self.addition.nonce)).await {
@@ -136,7 +136,7 @@ impl Preparing<'_> {
         }
     }
 
-    fn not_ready(&self, why: &NotReady) -> Stop {
+    fn not_ready(&self, why: &NotReady) -> OperationError {
         failed(self.droplet, &why.to_string())
     }
 }

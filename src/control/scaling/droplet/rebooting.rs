@@ -5,15 +5,15 @@
 
 use super::{Form, power};
 use crate::control::scaling::Phase;
-use crate::control::scaling::result::{Achievement, Done, DropletResult, HOW_TO_PUT_BACK, Stop};
-use crate::control::scaling::run::{DropletWork, Remains};
+use crate::control::scaling::result::{Done, DropletResult, HOW_TO_PUT_BACK, OperationError, ResultText};
+use crate::control::scaling::run::{DropletWork, Leftover};
 use crate::model::cluster::{
     DETACHED_TAG, Droplet, DropletId, FailureClass, Member, Observation, REBOOTING_TAG, RETIRED_TAG, ROLLING_TAG,
 };
 
-const BACK: Achievement = Achievement::new(["is back in service", "are back in service"]);
-const PUT_BACK: Achievement = Achievement::new(["was put back", "were put back"]);
-const LEFT_ALONE: Achievement = Achievement::new([
+const BACK: ResultText = ResultText::new(["is back in service", "are back in service"]);
+const PUT_BACK: ResultText = ResultText::new(["was put back", "were put back"]);
+const LEFT_ALONE: ResultText = ResultText::new([
     "was powered off, taken out or deleted meanwhile",
     "were powered off, taken out or deleted meanwhile",
 ]);
@@ -22,15 +22,15 @@ const LEFT_ALONE: Achievement = Achievement::new([
 #[derive(Debug, Clone, Copy)]
 pub enum Comeback {
     /// It may have booted, so it has to pass the health check again. Then this is achieved.
-    Booted(Achievement),
+    Booted(ResultText),
     /// Like `Booted`, after an earlier attempt. If it cannot be powered on now, it is left to a person: recovery would hold up all scaling.
     Recovered,
     /// The reboot was cancelled or has failed. A droplet that hangs would only delay that news.
     Unchanged,
 }
 
-pub async fn take_out(work: &DropletWork<'_>, id: DropletId, observation: &Observation) -> Result<(), Stop> {
-    work.set_remains(Some(Remains::Visible));
+pub async fn take_out(work: &DropletWork<'_>, id: DropletId, observation: &Observation) -> Result<(), OperationError> {
+    work.set_leftover(Some(Leftover::Visible));
     work.tag(REBOOTING_TAG, id).await?;
     Form::of(&work.run.spec).step_out(work, id, observation).await
 }
@@ -39,10 +39,12 @@ pub async fn take_out(work: &DropletWork<'_>, id: DropletId, observation: &Obser
 pub async fn bring_back(work: &DropletWork<'_>, droplet: &Droplet, comeback: Comeback) -> DropletResult {
     let result = match rejoin(work, droplet, comeback).await {
         // A late response may have hidden that it is off.
-        Err(stop @ Stop::Failed { class: FailureClass::Health, .. }) if is_off(work, droplet.id).await == Ok(false) => {
+        Err(stop @ OperationError::Failed { class: FailureClass::Health, .. })
+            if is_off(work, droplet.id).await == Ok(false) =>
+        {
             Err(stop)
         }
-        Err(stop @ Stop::Failed { class: FailureClass::Boot | FailureClass::Refused, .. })
+        Err(stop @ OperationError::Failed { class: FailureClass::Boot | FailureClass::Refused, .. })
             if matches!(comeback, Comeback::Recovered) && is_off(work, droplet.id).await == Ok(true) =>
         {
             Err(stop.and(&format!("{} stays out of service", droplet.name)))
@@ -80,16 +82,16 @@ async fn rejoin(work: &DropletWork<'_>, droplet: &Droplet, comeback: Comeback) -
     Ok(Done::new(name, what).and(form.check_anew(work, &droplet, &observation).await?))
 }
 
-async fn is_off(work: &DropletWork<'_>, id: DropletId) -> Result<bool, Stop> {
+async fn is_off(work: &DropletWork<'_>, id: DropletId) -> Result<bool, OperationError> {
     Ok(work.read_droplet(id).await?.is_some_and(|droplet| droplet.is_off()))
 }
 
-async fn remove_tags(work: &DropletWork<'_>, id: DropletId) -> Result<(), Stop> {
+async fn remove_tags(work: &DropletWork<'_>, id: DropletId) -> Result<(), OperationError> {
     work.enter(Phase::Cleanup);
     for tag in tags(Form::of(&work.run.spec)).iter().rev() {
         work.untag(tag, id).await?;
     }
-    work.set_remains(None);
+    work.set_leftover(None);
     Ok(())
 }
 

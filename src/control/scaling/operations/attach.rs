@@ -5,7 +5,7 @@ use crate::compat::scaling as released;
 use crate::control::scaling::droplet::balancer::HealthResults;
 use crate::control::scaling::droplet::outside;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
-use crate::control::scaling::result::{DropletResult, Stop};
+use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, OperationKind, Phase, Plan};
 use crate::io::cloud::ApiRequest;
@@ -101,7 +101,7 @@ fn requests(droplet: &Droplet, balancer: &LoadBalancer, spec: &ClusterSpec) -> V
 
 impl Run {
     /// Puts the planned droplets back.
-    pub async fn attach(&self) -> Result<Vec<DropletResult>, Stop> {
+    pub async fn attach(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
         let observation = &*observation;
         let all = self.work_on_planned(&planned, observation).into_iter().map(|(work, member)| async move {

@@ -1,7 +1,7 @@
 //! Starts a release, or takes it back: writes the release to the base droplet. `replace` does the rest, step by step.
 
 use crate::control::scaling::plan::{PlanContext, UPGRADE_OTHERS, format_price};
-use crate::control::scaling::result::{Done, DropletResult, Stop};
+use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, OperationKind, Phase, Plan, host_name, release_tags};
 use crate::io::cloud::ApiRequest;
@@ -207,7 +207,7 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
 
 impl Run {
     /// Writes the release.
-    pub async fn deploy(&self, deployment: &Deployment) -> Result<Vec<DropletResult>, Stop> {
+    pub async fn deploy(&self, deployment: &Deployment) -> Result<Vec<DropletResult>, OperationError> {
         self.work_on_one(async |work, observation, base| {
             // The plan allows a lock, which can also be on the base droplet of another configuration.
             PlanContext { observation, spec: &self.spec, policy: &self.policy, options: self.plan_options() }

@@ -3,7 +3,7 @@
 use crate::compat::scaling as released;
 use crate::control::scaling::droplet::outside::{self, check_minimum, needs_protection};
 use crate::control::scaling::plan::PlanContext;
-use crate::control::scaling::result::{DropletResult, Stop};
+use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, OperationKind, Phase, Plan};
 use crate::io::cloud::ApiRequest;
@@ -65,7 +65,7 @@ pub fn command(balancer: &LoadBalancer, id: DropletId) -> String {
 
 impl Run {
     /// Takes the planned droplet out of the load balancer.
-    pub async fn detach(&self) -> Result<Vec<DropletResult>, Stop> {
+    pub async fn detach(&self) -> Result<Vec<DropletResult>, OperationError> {
         self.work_on_one(async |work, _, member| outside::take_out(work, member).await).await
     }
 }

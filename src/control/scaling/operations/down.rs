@@ -12,10 +12,10 @@ use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::Instant;
 
 use crate::compat::scaling as released;
-use crate::control::scaling::droplet::leave::{Removal, RemovalTerms};
+use crate::control::scaling::droplet::leave::{Removal, RemovalOptions};
 use crate::control::scaling::droplet::{Form, TaggedClone};
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, format_price, with_lock};
-use crate::control::scaling::result::{Achievement, Done, DropletResult, Stop};
+use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::{DropletWork, Run};
 use crate::control::scaling::{Change, OperationKind, Phase, Plan, Selection};
 use crate::io::cloud::{ApiRequest, DynCloud};
@@ -75,7 +75,7 @@ static REMOVE_IDLE: OperationKind = OperationKind {
 };
 
 /// The operation ended before it worked on the clone.
-const UNCHANGED: Achievement = Achievement::unfinished(["was not changed", "were not changed"]);
+const UNCHANGED: ResultText = ResultText::unfinished(["was not changed", "were not changed"]);
 
 /// Plans to remove the selected clones, or as many as possible. Refuses if none can be removed.
 pub fn plan(selection: &Selection, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
@@ -215,9 +215,9 @@ pub fn marked_removal_requests(id: impl Display + Serialize + Copy, intake: Inta
 
 impl Run {
     /// Removes the planned clones.
-    pub async fn down(&self) -> Result<Vec<DropletResult>, Stop> {
+    pub async fn down(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
-        self.write_marker().await?;
+        self.write_cooldown_tag().await?;
         // Without it, only `history` is incomplete.
         self.attempt(self.cloud.create_tag(self.record_tag(&observation, planned.count_after))).await;
         let work = self.work_on(planned.existing().iter().map(|clone| (Some(clone.droplet), clone.name.clone())));
@@ -225,13 +225,13 @@ impl Run {
         let observation = &observation;
         let leave = |clone| move |work: &DropletWork<'_>| TaggedClone::leaving(work, clone, observation);
         let clones = work.into_iter().zip(planned.existing()).map(|(work, clone)| (work, leave(clone)));
-        let (terms, valid_for) = if self.terms.is_confirmed {
-            (RemovalTerms::CONFIRMED, Duration::MAX)
+        let (options, valid_for) = if self.options.is_confirmed {
+            (RemovalOptions::CONFIRMED, Duration::MAX)
         } else {
             // After the cooldown autoscaling decides again, since the load may have risen.
-            (RemovalTerms::AUTOMATIC, self.policy.scaling_interval)
+            (RemovalOptions::AUTOMATIC, self.policy.scaling_interval)
         };
-        let mut results = self.remove_all(clones, terms, valid_for).await;
+        let mut results = self.remove_all(clones, options, valid_for).await;
         results.extend(planned.limit.map(|refusal| Err(refusal.into())));
         Ok(results)
     }
@@ -241,7 +241,7 @@ impl Run {
     pub async fn remove_all<'a, L: FnOnce(&DropletWork<'a>) -> TaggedClone>(
         &self,
         clones: impl Iterator<Item = (DropletWork<'a>, L)>,
-        terms: RemovalTerms,
+        options: RemovalOptions,
         valid_for: Duration,
     ) -> Vec<DropletResult> {
         let (started_at, turns, is_stopped) = (Instant::now(), &AsyncMutex::new(()), &AtomicBool::new(false));
@@ -252,14 +252,14 @@ impl Run {
             if is_stopped.load(Ordering::Relaxed) || started_at.elapsed() >= valid_for {
                 return Ok(Done::new(&clone.name, UNCHANGED));
             }
-            let result = work.end(Removal::new(&work, &clone, terms).run(Some(turn)).await);
+            let result = work.end(Removal::new(&work, &clone, options).run(Some(turn)).await);
             let affects_others = match &result {
-                Err(Stop::Refused(refusal)) if refusal.needs_clone() => {
+                Err(OperationError::Refused(refusal)) if refusal.needs_clone() => {
                     // Only the first reason counts.
                     let _ = self.needs_clones.set(refusal.clone());
                     true
                 }
-                Err(Stop::Failed { class, .. }) => *class == FailureClass::Api,
+                Err(OperationError::Failed { class, .. }) => *class == FailureClass::Api,
                 _ => false,
             };
             is_stopped.fetch_or(affects_others, Ordering::Relaxed);

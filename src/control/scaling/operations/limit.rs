@@ -2,7 +2,7 @@
 //! scaled: each operation reads the limits again.
 
 use crate::control::scaling::plan::{PlanContext, UPGRADE_OTHERS};
-use crate::control::scaling::result::{Achievement, Done, DropletResult, Stop};
+use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, OperationKind, Phase, Plan};
 use crate::io::cloud::{ApiRequest, DynCloud};
@@ -25,8 +25,8 @@ impl OperationKind {
     };
 }
 
-const SET: Achievement = Achievement::new(["apply on every machine"; 2]);
-const ENDED: Achievement = Achievement::new(["have ended"; 2]);
+const SET: ResultText = ResultText::new(["apply on every machine"; 2]);
+const ENDED: ResultText = ResultText::new(["have ended"; 2]);
 
 /// Plans to set these limits, or to end the ones that apply.
 pub fn plan(limits: Option<TemporaryLimits>, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
@@ -88,7 +88,7 @@ fn lower_limits(count: usize, observation: &Observation) -> impl Iterator<Item =
 
 impl Run {
     /// Writes the limits to the base droplet, and deletes the earlier ones.
-    pub async fn limit(&self, limits: Option<TemporaryLimits>) -> Result<Vec<DropletResult>, Stop> {
+    pub async fn limit(&self, limits: Option<TemporaryLimits>) -> Result<Vec<DropletResult>, OperationError> {
         let work = self.start();
         work.enter(Phase::Cleanup);
         let observation = work.read_cluster().await?;

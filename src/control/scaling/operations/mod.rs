@@ -22,8 +22,8 @@ pub use up::{first_tags, new_droplet};
 use futures::FutureExt;
 
 use super::plan::PlanContext;
-use super::result::{DropletResult, Stop};
-use super::run::{BackoffScope, Pace, Reads, Run, Terms};
+use super::result::{DropletResult, OperationError};
+use super::run::{BackoffScope, Pace, Reads, Run, RunOptions};
 use super::{Operation, OperationKind, Plan, PlanOptions};
 use crate::io::cloud::RebootMethod;
 use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, Pause, TemporaryLimits};
@@ -182,8 +182,8 @@ pub fn change_to_count(observation: &Observation, spec: &ClusterSpec, wanted: us
 }
 
 impl Operation {
-    pub(super) fn terms(&self) -> Terms {
-        let usual = Terms {
+    pub(super) fn options(&self) -> RunOptions {
+        let usual = RunOptions {
             is_confirmed: self.is_requested(),
             is_planned: false,
             reads: Reads::Health,
@@ -191,11 +191,11 @@ impl Operation {
             backoff: BackoffScope::Scaling,
         };
         match self.change {
-            Change::Up(_) | Change::Pause(_) => Terms { reads: Reads::Droplets, ..usual },
-            Change::Deploy(_) => Terms { is_planned: true, reads: Reads::Release, ..usual },
+            Change::Up(_) | Change::Pause(_) => RunOptions { reads: Reads::Droplets, ..usual },
+            Change::Deploy(_) => RunOptions { is_planned: true, reads: Reads::Release, ..usual },
             Change::Replace => {
                 let (reads, pace) = (Reads::Verdict, Pace::Spread);
-                Terms { is_planned: true, reads, pace, backoff: BackoffScope::Release, ..usual }
+                RunOptions { is_planned: true, reads, pace, backoff: BackoffScope::Release, ..usual }
             }
             _ => usual,
         }
@@ -204,7 +204,7 @@ impl Operation {
 
 impl Run {
     /// Makes the change.
-    pub(super) async fn work(&self) -> Result<Vec<DropletResult>, Stop> {
+    pub(super) async fn work(&self) -> Result<Vec<DropletResult>, OperationError> {
         match self.operation.change {
             Change::Up(_) => self.up().await,
             Change::Down(_) => self.down().await,

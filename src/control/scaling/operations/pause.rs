@@ -1,7 +1,7 @@
 //! Pauses autoscaling on every machine, or ends the pause. Like other limits, this needs no lock.
 
 use crate::control::scaling::plan::PlanContext;
-use crate::control::scaling::result::{Done, DropletResult, Stop};
+use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, OperationKind, Phase, Plan, PlannedDroplet, PlannedDroplets};
 use crate::io::cloud::{ApiRequest, DynCloud};
@@ -65,7 +65,7 @@ pub fn plan(pause: Option<Pause>, context: &PlanContext<'_>) -> Result<Plan, Ref
 
 impl Run {
     /// Writes the pause to the base droplet, and deletes the earlier ones.
-    pub async fn pause(&self, pause: Option<Pause>) -> Result<Vec<DropletResult>, Stop> {
+    pub async fn pause(&self, pause: Option<Pause>) -> Result<Vec<DropletResult>, OperationError> {
         let (work, prefix) = (self.start(), &self.spec.clone_prefix);
         work.enter(Phase::Cleanup);
         let observation = work.read_cluster().await?;

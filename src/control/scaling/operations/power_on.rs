@@ -3,7 +3,7 @@
 use crate::compat::scaling as released;
 use crate::control::scaling::droplet::{Form, power};
 use crate::control::scaling::plan::PlanContext;
-use crate::control::scaling::result::{Achievement, Done, DropletResult, Stop};
+use crate::control::scaling::result::{Done, DropletResult, OperationError, ResultText};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, OperationKind, Phase, Plan};
 use crate::io::cloud::ApiRequest;
@@ -26,7 +26,7 @@ impl OperationKind {
     };
 }
 
-const ON: Achievement = Achievement::new(["is on"; 2]);
+const ON: ResultText = ResultText::new(["is on"; 2]);
 
 pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let member = context.find_managed(id, |_| power_on_command(id))?;
@@ -41,7 +41,7 @@ pub fn plan(id: DropletId, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 }
 
 impl Run {
-    pub async fn power_on(&self) -> Result<Vec<DropletResult>, Stop> {
+    pub async fn power_on(&self) -> Result<Vec<DropletResult>, OperationError> {
         self.work_on_one(async |work, observation, member| {
             let active = power::power_on(work, &member.droplet).await?;
             Ok(Done::new(&member.droplet.name, ON).and(Form::of(&self.spec).resume(work, &active, observation).await?))

@@ -3,7 +3,7 @@
 use crate::control::scaling::droplet::rebooting::{self, Comeback};
 use crate::control::scaling::droplet::{Form, outside, power};
 use crate::control::scaling::plan::PlanContext;
-use crate::control::scaling::result::{Achievement, Done, DropletResult, HOW_TO_PUT_BACK, Stop};
+use crate::control::scaling::result::{Done, DropletResult, HOW_TO_PUT_BACK, OperationError, ResultText};
 use crate::control::scaling::run::{DropletWork, Run};
 use crate::control::scaling::{Change, OperationKind, Phase, Plan};
 use crate::io::cloud::{ApiRequest, RebootMethod};
@@ -35,8 +35,8 @@ impl OperationKind {
     };
 }
 
-const REBOOTED: Achievement = Achievement::new(["was rebooted and is back in service"; 2]);
-const REBOOTED_OUTSIDE: Achievement = Achievement::new(["was rebooted and stays out of service"; 2]);
+const REBOOTED: ResultText = ResultText::new(["was rebooted and is back in service"; 2]);
+const REBOOTED_OUTSIDE: ResultText = ResultText::new(["was rebooted and stays out of service"; 2]);
 
 pub fn plan(id: DropletId, method: RebootMethod, context: &PlanContext<'_>) -> Result<Plan, Refusal> {
     let PlanContext { observation, spec, policy, .. } = *context;
@@ -106,7 +106,7 @@ fn check_spare(droplet: &Droplet, observation: &Observation, min: usize) -> Resu
 }
 
 impl Run {
-    pub async fn reboot(&self, method: RebootMethod) -> Result<Vec<DropletResult>, Stop> {
+    pub async fn reboot(&self, method: RebootMethod) -> Result<Vec<DropletResult>, OperationError> {
         self.work_on_one(async |work, observation, member| {
             let (droplet, name) = (&member.droplet, &member.droplet.name);
             let result = if is_in_service(member, observation) {
@@ -115,7 +115,7 @@ impl Run {
                 reboot_outside(work, droplet, method).await
             };
             result.map_err(|stop| match stop {
-                Stop::Failed { class: FailureClass::Boot, .. } if method == RebootMethod::Graceful => {
+                OperationError::Failed { class: FailureClass::Boot, .. } if method == RebootMethod::Graceful => {
                     stop.and(&format!("To cut its power, run `dropscale reboot {name} --power-cycle`"))
                 }
                 other => other,
@@ -129,7 +129,7 @@ async fn reboot_outside(work: &DropletWork<'_>, droplet: &Droplet, method: Reboo
     power::reboot(work, droplet, method).await?;
     if power::ensure_on(work, droplet.id).await?.is_none() {
         let text = format!("the reboot has ended. {} was powered off or deleted meanwhile", droplet.name);
-        return Err(Stop::failed(FailureClass::Changed, text));
+        return Err(OperationError::failed(FailureClass::Changed, text));
     }
     Ok(Done::new(&droplet.name, REBOOTED_OUTSIDE))
 }
@@ -151,7 +151,7 @@ async fn reboot_in_service(
     };
     if let Err(stop) = reboot.await {
         return Err(match (stop, rebooting::bring_back(work, droplet, Comeback::Unchanged).await) {
-            (refused @ Stop::Refused(_), Ok(_)) => refused,
+            (refused @ OperationError::Refused(_), Ok(_)) => refused,
             (stop, Ok(back)) => stop.and(&back.text()),
             (stop, Err(_)) => stop.and(HOW_TO_PUT_BACK),
         });
@@ -161,5 +161,5 @@ async fn reboot_in_service(
         Ok(left_alone) => left_alone.text(),
         Err(stop) => stop.text(),
     };
-    Err(Stop::failed(FailureClass::Changed, format!("the reboot has ended. {rest}")))
+    Err(OperationError::failed(FailureClass::Changed, format!("the reboot has ended. {rest}")))
 }

@@ -13,11 +13,11 @@ use super::replace::is_broken;
 use crate::compat::scaling as released;
 use crate::control::scaling::droplet::balancer::HealthResults;
 use crate::control::scaling::droplet::join::Readiness;
-use crate::control::scaling::droplet::leave::{FINISHING, REMOVED, RemovalTerms};
+use crate::control::scaling::droplet::leave::{FINISHING, REMOVED, RemovalOptions};
 use crate::control::scaling::droplet::{TaggedClone, creation, join, outside, rebooting};
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
-use crate::control::scaling::result::{DropletResult, Stop};
-use crate::control::scaling::run::{DropletWork, Remains, Run};
+use crate::control::scaling::result::{DropletResult, OperationError};
+use crate::control::scaling::run::{DropletWork, Leftover, Run};
 use crate::control::scaling::{Change, OperationKind, Plan};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
@@ -81,7 +81,7 @@ pub fn plan(context: &PlanContext<'_>) -> Result<Plan, Refusal> {
 
 impl Run {
     /// Finishes or undoes all unfinished operations.
-    pub async fn recover(&self) -> Result<Vec<DropletResult>, Stop> {
+    pub async fn recover(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
         let clones = planned.existing().iter().filter_map(|clone| observation.droplet(clone.droplet));
         let clones: Vec<Droplet> = clones.cloned().collect();
@@ -124,7 +124,7 @@ impl Run {
             self.set_release_result(Some(FailureClass::Boot));
         }
         let removals = removals.into_iter().map(|(work, clone)| (work, |_: &DropletWork<'_>| clone));
-        results.extend(self.remove_all(removals, RemovalTerms::RESUMED, Duration::MAX).await);
+        results.extend(self.remove_all(removals, RemovalOptions::RESUMED, Duration::MAX).await);
         self.delete_leaving_tag(&clones).await;
         Ok(results)
     }
@@ -138,7 +138,7 @@ impl Run {
     }
 
     /// Completes the tags of a clone of version `2f7c62e`, so that it is one of ours from now on.
-    async fn add_missing_tags(&self, id: DropletId) -> Result<(), Stop> {
+    async fn add_missing_tags(&self, id: DropletId) -> Result<(), OperationError> {
         let start = self.start();
         let Some(droplet) = start.read_droplet(id).await? else { return Ok(()) };
         for tag in legacy::missing_tags(&droplet, &self.spec) {
@@ -161,7 +161,7 @@ impl Run {
 }
 
 async fn recover_addition(work: &DropletWork<'_>, observation: &Observation, mut clone: TaggedClone) -> DropletResult {
-    work.set_remains(Some(Remains::Visible));
+    work.set_leftover(Some(Leftover::Visible));
     let member = observation.member(clone.id);
     let operation = OperationTag::parse_pending(&clone.tag);
     let was_left_to_cloud = OperationTag::parse_adding(&clone.tag).is_some();
@@ -188,7 +188,7 @@ async fn recover_addition(work: &DropletWork<'_>, observation: &Observation, mut
 }
 
 /// A person may have attached an unprepared clone. It is not prepared while it serves, and loses its tag.
-async fn find_readiness(work: &DropletWork<'_>, clone: Option<&Member>) -> Result<Readiness, Stop> {
+async fn find_readiness(work: &DropletWork<'_>, clone: Option<&Member>) -> Result<Readiness, OperationError> {
     match clone.filter(|clone| clone.droplet.has_tag(UNPREPARED_TAG)) {
         Some(clone) if clone.attached && work.run.spec.has_load_balancer() => {
             work.untag(UNPREPARED_TAG, clone.droplet.id).await.map(|()| Readiness::Ready)

@@ -5,10 +5,10 @@ use futures::future;
 use super::down::removal_requests;
 use super::up::{addition_requests, droplet_from};
 use crate::control::scaling::droplet::balancer::HealthResults;
-use crate::control::scaling::droplet::leave::{Removal, RemovalTerms};
+use crate::control::scaling::droplet::leave::{Removal, RemovalOptions};
 use crate::control::scaling::droplet::{TaggedClone, outside};
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
-use crate::control::scaling::result::{Done, DropletResult, Stop};
+use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run, batch};
 use crate::control::scaling::{Change, OperationKind, Phase, Plan, release_tags};
 use crate::io::cloud::NewDroplet;
@@ -113,7 +113,7 @@ fn successors(
 
 impl Run {
     /// Makes the next step.
-    pub async fn replace(&self) -> Result<Vec<DropletResult>, Stop> {
+    pub async fn replace(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (start, spec) = (self.start(), &*self.spec);
         let (observation, planned) = self.lock_cluster().await?;
         let (observation, policy) = (&*observation, &self.policy.in_force(&observation));
@@ -172,7 +172,7 @@ impl Run {
         replaced: &[DropletId],
         leaving: &[DropletId],
         rollout: &Rollout<'_>,
-    ) -> Result<Vec<DropletResult>, Stop> {
+    ) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, sizes) = (rollout.observation, rollout.fallback_sizes());
         let new = || successors(replaced, rollout, |index| self.operation_tag(index));
         let old: Vec<PlannedDroplet> =
@@ -231,7 +231,7 @@ impl Run {
             } else {
                 NotReleased::Rejected { version, why }.to_string()
             };
-            return Err(Stop::failed(FailureClass::Health, text));
+            return Err(OperationError::failed(FailureClass::Health, text));
         }
         Ok(Done::sentence(accepted))
     }
@@ -250,7 +250,7 @@ impl Run {
         let removals = work.into_iter().zip(old).map(|(work, clone)| async move {
             batch::wait_for_turn(&work, observation).await;
             let clone = TaggedClone::leaving(&work, clone, observation);
-            let done = work.end(Removal::new(&work, &clone, RemovalTerms::REPLACED).run(None).await)?;
+            let done = work.end(Removal::new(&work, &clone, RemovalOptions::REPLACED).run(None).await)?;
             release_tags::unpair(&work, observation, |new, old| [new, old].contains(&clone.id)).await?;
             let image = observation.member(clone.id).and_then(|member| observation.image_of(member));
             Ok(image.into_iter().fold(done, |done, image| done.of(&observation.image_name(image))))
@@ -261,5 +261,5 @@ impl Run {
 
 /// Returns true if a new droplet itself has failed, and not the API.
 pub fn is_broken(result: &DropletResult) -> bool {
-    matches!(result, Err(Stop::Failed { class: FailureClass::Boot | FailureClass::Health, .. }))
+    matches!(result, Err(OperationError::Failed { class: FailureClass::Boot | FailureClass::Health, .. }))
 }

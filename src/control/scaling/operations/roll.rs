@@ -10,7 +10,7 @@ use futures::future::{self, BoxFuture};
 use crate::control::scaling::droplet::balancer::HealthResults;
 use crate::control::scaling::droplet::outside::{self, STAYED_OUT};
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets};
-use crate::control::scaling::result::{Done, DropletResult, Stop};
+use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run};
 use crate::control::scaling::{Change, OperationKind, Phase, Plan};
 use crate::model::cluster::{Droplet, DropletId, FailureClass, Member, Observation, ROLLING_TAG};
@@ -82,7 +82,7 @@ pub fn plan(task: &RollingTask, context: &PlanContext<'_>) -> Result<Plan, Refus
 }
 
 impl Run {
-    pub async fn roll(&self, task: &RollingTask) -> Result<Vec<DropletResult>, Stop> {
+    pub async fn roll(&self, task: &RollingTask) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
         let observation = &*observation;
         let all = self.work_on_planned(&planned, observation).into_iter();
@@ -108,11 +108,11 @@ async fn roll(work: &DropletWork<'_>, task: &RollingTask, member: &Member, obser
         let text = format!(
             "the command failed on {name}, which stays outside the load balancer until you run `dropscale attach {name}`"
         );
-        return Err(Stop::failed(FailureClass::Changed, text));
+        return Err(OperationError::failed(FailureClass::Changed, text));
     }
     if !was_attached {
         return Ok(Done::new(name, STAYED_OUT));
     }
     let done = outside::end_rolling(work, member, HealthResults::FromNow).await?;
-    if done.has_remark() { Err(Stop::failed(FailureClass::Health, done.text())) } else { Ok(done) }
+    if done.has_remark() { Err(OperationError::failed(FailureClass::Health, done.text())) } else { Ok(done) }
 }

@@ -6,7 +6,7 @@ use tokio::sync::Semaphore;
 use crate::compat::scaling as released;
 use crate::control::scaling::droplet::join;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplets, format_price, with_lock};
-use crate::control::scaling::result::{DropletResult, Stop};
+use crate::control::scaling::result::{DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run, batch, lock};
 use crate::control::scaling::{Change, OperationKind, Phase, Plan, PlanOptions};
 use crate::io::cloud::{ApiRequest, DynCloud, NewDroplet};
@@ -182,9 +182,9 @@ pub fn addition_requests(new: &NewDroplet, intake: Intake<'_>, spec: &ClusterSpe
 
 impl Run {
     /// Adds the planned clones.
-    pub async fn up(&self) -> Result<Vec<DropletResult>, Stop> {
+    pub async fn up(&self) -> Result<Vec<DropletResult>, OperationError> {
         let (mut observation, mut planned) = self.lock_cluster().await?;
-        self.write_marker().await?;
+        self.write_cooldown_tag().await?;
         if elapsed(observation.at, self.cloud.clock().now()) > self.spec.timing.step_poll {
             // The API was slow, so the cluster may have changed. Ignore the cooldown: this operation has just started it.
             observation = self.start().read_cluster().await?;

@@ -26,13 +26,13 @@ impl Run {
 
     /// How old an observation may be that another clone has read. A release decides for all of its clones together.
     pub fn shared_age(&self) -> Duration {
-        if self.terms.pace == Pace::Spread && self.is_in_batch() { self.spec.timing.poll } else { Duration::ZERO }
+        if self.options.pace == Pace::Spread && self.is_in_batch() { self.spec.timing.poll } else { Duration::ZERO }
     }
 }
 
 /// Waits for the turn of this clone in a large step of a release.
 pub async fn wait_for_turn(work: &DropletWork<'_>, observation: &Observation) {
-    if work.run.terms.pace == Pace::Spread && work.index > FEW_CLONES {
+    if work.run.options.pace == Pace::Spread && work.index > FEW_CLONES {
         let is_busy = |usage: Usage| usage.minute_left < usage.minute_limit / 2;
         let _turn = work.run.turn.lock().await;
         let deadline = Instant::now() + work.run.spec.timing.poll;
@@ -54,7 +54,7 @@ pub async fn holding<T>(
     future::poll_fn(|context| {
         let result = addition.poll_unpin(context);
         let phase = lock(&work.run.state).clones.get(work.index).and_then(|clone| Some(clone.current()?.phase));
-        place.take_if(|_| work.run.terms.pace == Pace::Spread && phase == Some(Phase::Health));
+        place.take_if(|_| work.run.options.pace == Pace::Spread && phase == Some(Phase::Health));
         result
     })
     .await

@@ -11,7 +11,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::control::scaling::result::Stop;
+use crate::control::scaling::result::OperationError;
 use crate::control::scaling::{Phase, Refusal};
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
 use crate::model::cluster::{ClusterSpec, DropletId, FailureClass, Lock, Nonce, Problem, elapsed, is_unknown_tag};
@@ -53,7 +53,7 @@ impl Lease {
     }
 
     /// Writes the lock and waits until it is the only one. Returns the current tags of the base droplet.
-    pub async fn acquire(&self) -> Result<Vec<String>, Stop> {
+    pub async fn acquire(&self) -> Result<Vec<String>, OperationError> {
         let own = self.written().lock.clone();
         let written_at = Instant::now();
         let deadline = written_at + self.spec.timing.attach;
@@ -90,7 +90,12 @@ impl Lease {
                     return Ok(tags);
                 }
                 None if in_time => {}
-                None => return Err(Stop::failed(FailureClass::Api, "the lock was written but cannot be read back")),
+                None => {
+                    return Err(OperationError::failed(
+                        FailureClass::Api,
+                        "the lock was written but cannot be read back",
+                    ));
+                }
                 // The earlier of two waits for the later one to withdraw.
                 Some(other) if in_time && own < *other => {}
                 Some(other) => return Err(Refusal::in_flight(other, self.cloud.clock().now()).into()),
@@ -110,7 +115,7 @@ impl Lease {
     }
 
     /// Call this right before each change. Fails if the lock may expire before the change has taken effect.
-    pub async fn check(&self) -> Result<(), Stop> {
+    pub async fn check(&self) -> Result<(), OperationError> {
         let is_recent = self.written().at.is_some_and(|at| at.elapsed() < USABLE_FOR);
         if is_recent && self.age() >= USABLE_FOR {
             // This machine was suspended, or its clock was changed. The response has the server's time.
@@ -119,7 +124,7 @@ impl Lease {
         if self.age() < USABLE_FOR {
             return Ok(());
         }
-        Err(Stop::failed(FailureClass::Api, "the lock on the cluster could not be renewed in time"))
+        Err(OperationError::failed(FailureClass::Api, "the lock on the cluster could not be renewed in time"))
     }
 
     /// The age by the server's clock or by this machine's, whichever is greater. A lock from the future was written with

@@ -1,12 +1,12 @@
 //! A running operation, whatever its kind.
 //!
-//! [`Run`] is what the work on its droplets shares, and `terms` what it heeds. `start` takes the lock of `lease`. [`DropletWork`] has the
+//! [`Run`] is what the work on its droplets shares, and `options` what it heeds. `start` takes the lock of `lease`. [`DropletWork`] has the
 //! progress and the retried requests for one droplet, and `batch` keeps many of them within the request limits.
 
 pub mod batch;
 pub mod lease;
+mod options;
 mod start;
-mod terms;
 mod work;
 
 use std::collections::BTreeMap;
@@ -17,9 +17,9 @@ use tokio::sync::{Mutex as AsyncMutex, oneshot};
 use tokio::time::{Instant, timeout};
 
 use self::lease::{Lease, RETRY_AFTER, host_name};
-pub use self::terms::{BackoffScope, Pace, Reads, Terms};
+pub use self::options::{BackoffScope, Pace, Reads, RunOptions};
 pub use self::work::DropletWork;
-use super::result::{DropletResult, Stop};
+use super::result::{DropletResult, OperationError};
 use super::{CloneProgress, Operation, OperationState, Outcome, Plan, PlanOptions};
 use crate::control::observe::ClusterObserver;
 use crate::io::cloud::{CloudError, ConsistentCloud, DynCloud};
@@ -38,7 +38,7 @@ pub type OutputRecorder = Arc<dyn Fn(&OperationState, &CloneProgress, &str) + Se
 
 /// What would remain of the work on a clone if the operation ended now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Remains {
+pub enum Leftover {
     /// The create request was sent, and there is no response yet.
     Requested,
     /// The droplet was created, but lists are updated late, so other controllers may not see it.
@@ -61,7 +61,7 @@ pub struct Run {
     /// The configured policy.
     pub policy: Arc<Policy>,
     pub operation: Operation,
-    pub terms: Terms,
+    pub options: RunOptions,
     pub nonce: Nonce,
     pub reader: AsyncMutex<Reader>,
     /// The last health checks that a clone of a batch has read, and when.
@@ -79,7 +79,7 @@ pub struct Run {
     /// Set if a release has made progress (`None`), or has lost a droplet.
     pub release_result: OnceLock<Option<FailureClass>>,
     /// By the position of the clone.
-    pub remains: Mutex<BTreeMap<usize, Remains>>,
+    pub leftovers: Mutex<BTreeMap<usize, Leftover>>,
     pub state: Mutex<OperationState>,
     pub report: Reporter,
     pub record_output: Option<OutputRecorder>,
@@ -99,7 +99,7 @@ impl Run {
     }
 
     pub fn plan_options(&self) -> PlanOptions<'_> {
-        PlanOptions { own: Some(&self.nonce), force: self.terms.is_confirmed }
+        PlanOptions { own: Some(&self.nonce), force: self.options.is_confirmed }
     }
 
     pub fn plan(&self, observation: &Observation, options: PlanOptions<'_>) -> Result<Plan, Refusal> {
@@ -159,7 +159,7 @@ impl Run {
     pub async fn work_on_one(
         &self,
         work: impl AsyncFnOnce(&DropletWork<'_>, &Observation, &Member) -> DropletResult,
-    ) -> Result<Vec<DropletResult>, Stop> {
+    ) -> Result<Vec<DropletResult>, OperationError> {
         let (observation, planned) = self.lock_cluster().await?;
         let Some((droplet, member)) = &self.work_on_planned(&planned, &observation).pop() else {
             return Ok(Vec::new());
@@ -201,12 +201,12 @@ impl Run {
 
     /// Returns true if other controllers can see all droplets that this operation has requested.
     pub async fn are_new_droplets_visible(&self) -> bool {
-        let remains: Vec<Remains> = lock(&self.remains).values().copied().collect();
-        if remains.contains(&Remains::Requested) {
+        let leftovers: Vec<Leftover> = lock(&self.leftovers).values().copied().collect();
+        if leftovers.contains(&Leftover::Requested) {
             return false;
         }
-        let created = |remains: &Remains| if let Remains::Created(id) = remains { Some(*id) } else { None };
-        let created: Vec<DropletId> = remains.iter().filter_map(created).collect();
+        let created = |leftover: &Leftover| if let Leftover::Created(id) = leftover { Some(*id) } else { None };
+        let created: Vec<DropletId> = leftovers.iter().filter_map(created).collect();
         if created.is_empty() {
             return true;
         }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::lease::Lease;
 use super::{BackoffScope, Run};
-use crate::control::scaling::result::Stop;
+use crate::control::scaling::result::OperationError;
 use crate::control::scaling::{Phase, Plan};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{DropletId, Lock, Marker, Observation, Pause, Role, TemporaryLimits, elapsed, legacy};
@@ -19,12 +19,12 @@ const SLOW_READ: Duration = Duration::from_secs(10);
 impl Run {
     /// Plans, locks the cluster, and plans again. The returned plan is current, and no other operation is running. If
     /// the first plan is refused, nothing was written.
-    pub async fn lock_cluster(&self) -> Result<(Arc<Observation>, Plan), Stop> {
+    pub async fn lock_cluster(&self) -> Result<(Arc<Observation>, Plan), OperationError> {
         let start = self.start();
         start.enter(Phase::Lock);
 
         let known_base = self.reader.lock().await.observer.base();
-        let base = if let Some(base) = known_base.filter(|_| self.terms.is_planned) {
+        let base = if let Some(base) = known_base.filter(|_| self.options.is_planned) {
             base
         } else {
             let observation = start.read_cluster().await?;
@@ -86,14 +86,14 @@ impl Run {
         let now = self.cloud.clock().now();
         let pauses = base_tags.iter().filter_map(|tag| Pause::parse(&self.spec.clone_prefix, tag));
         match pauses.map(|pause| elapsed(now, pause.until)).max() {
-            Some(remaining) if !remaining.is_zero() && !self.terms.is_confirmed => Err(Refusal::Paused { remaining }),
+            Some(remaining) if !remaining.is_zero() && !self.options.is_confirmed => Err(Refusal::Paused { remaining }),
             _ => Ok(()),
         }
     }
 
     /// Refuses an automatic operation whose decision was made on a list that lacked the backoff. A release has its own.
     fn check_backoff(&self, observation: &Observation) -> Result<(), Refusal> {
-        let applies = !self.terms.is_confirmed && self.terms.backoff == BackoffScope::Scaling;
+        let applies = !self.options.is_confirmed && self.options.backoff == BackoffScope::Scaling;
         let Some((backoff, remaining)) = observation.backoff(&self.spec.timing).filter(|_| applies) else {
             return Ok(());
         };
@@ -102,12 +102,12 @@ impl Run {
 
     /// Writes the marker that starts the cooldown. `scale.go` knows only this marker and no lock: if it wrote one at the same
     /// time, this operation withdraws.
-    pub async fn write_marker(&self) -> Result<(), Stop> {
+    pub async fn write_cooldown_tag(&self) -> Result<(), OperationError> {
         let start = self.start();
         let Some(base) = self.base() else { return Ok(()) };
         let marker = *self.marker.get_or_init(|| Marker { at: self.cloud.clock().now() });
         start.tag(&marker.tag(&self.spec.clone_prefix), base).await?;
-        if self.terms.is_confirmed {
+        if self.options.is_confirmed {
             return Ok(());
         }
         let tags = start.read_droplet(base).await?.map(|droplet| droplet.tags).unwrap_or_default();

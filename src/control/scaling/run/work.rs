@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{Reads, Remains, Run, lock};
-use crate::control::scaling::result::{DropletResult, Stop, summarize};
+use super::{Leftover, Reads, Run, lock};
+use crate::control::scaling::result::{DropletResult, OperationError, summarize};
 use crate::control::scaling::{CloneProgress, Phase};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{Droplet, DropletId, FailureClass, Observation};
@@ -90,16 +90,16 @@ impl DropletWork<'_> {
     }
 
     /// Sets what would remain of the work on this clone if the operation ended now.
-    pub fn set_remains(&self, remains: Option<Remains>) {
-        let mut all = lock(&self.run.remains);
-        match remains {
-            Some(remains) => all.insert(self.index, remains),
+    pub fn set_leftover(&self, leftover: Option<Leftover>) {
+        let mut all = lock(&self.run.leftovers);
+        match leftover {
+            Some(leftover) => all.insert(self.index, leftover),
             None => all.remove(&self.index),
         };
     }
 
     /// Call this right before each change. Fails if the lock is lost or may be lost before the change has taken effect.
-    pub async fn check_lock(&self) -> Result<(), Stop> {
+    pub async fn check_lock(&self) -> Result<(), OperationError> {
         match self.run.lease.get() {
             Some(lease) => lease.check().await,
             None => Ok(()),
@@ -113,7 +113,7 @@ impl DropletWork<'_> {
         timeout: Duration,
         request: impl FnMut() -> A,
         check: impl FnMut(Result<T, CloudError>) -> Result<Option<R>, CloudError>,
-    ) -> Result<Option<R>, Stop> {
+    ) -> Result<Option<R>, OperationError> {
         self.poll_every(self.run.spec.timing.step_poll, timeout, request, check).await
     }
 
@@ -124,7 +124,7 @@ impl DropletWork<'_> {
         timeout: Duration,
         mut request: impl FnMut() -> A,
         mut check: impl FnMut(Result<T, CloudError>) -> Result<Option<R>, CloudError>,
-    ) -> Result<Option<R>, Stop> {
+    ) -> Result<Option<R>, OperationError> {
         let deadline = Instant::now() + timeout;
         let mut pause = self.run.spec.timing.step_poll;
         loop {
@@ -155,7 +155,7 @@ impl DropletWork<'_> {
     }
 
     /// Reads something, and retries temporary errors. Returns `None` if it does not exist.
-    pub async fn read<T, A>(&self, request: impl FnMut() -> A) -> Result<Option<T>, Stop>
+    pub async fn read<T, A>(&self, request: impl FnMut() -> A) -> Result<Option<T>, OperationError>
     where
         A: Future<Output = Result<T, CloudError>>,
     {
@@ -171,27 +171,27 @@ impl DropletWork<'_> {
     pub async fn change<A: Future<Output = Result<(), CloudError>>>(
         &self,
         request: impl FnMut() -> A,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), OperationError> {
         self.poll(self.run.spec.timing.attach, request, |response| response.map(Some)).await.map(|_| ())
     }
 
     /// Puts a tag on a droplet, and creates the tag if necessary.
-    pub async fn tag(&self, tag: &str, id: DropletId) -> Result<(), Stop> {
+    pub async fn tag(&self, tag: &str, id: DropletId) -> Result<(), OperationError> {
         self.change(|| self.run.cloud.add_tag(tag, id)).await
     }
 
-    pub async fn untag(&self, tag: &str, id: DropletId) -> Result<(), Stop> {
+    pub async fn untag(&self, tag: &str, id: DropletId) -> Result<(), OperationError> {
         self.change(|| self.run.cloud.untag_droplet(tag, id)).await
     }
 
     /// Reads a droplet itself, since lists are updated late. Returns `None` if it is gone.
-    pub async fn read_droplet(&self, id: DropletId) -> Result<Option<Droplet>, Stop> {
+    pub async fn read_droplet(&self, id: DropletId) -> Result<Option<Droplet>, OperationError> {
         self.read(|| self.run.cloud.droplet(id)).await
     }
 
     /// Reads the cluster again, and the health checks if a clone may be removed. Retries temporary errors. Clones that need
     /// it at the same moment share one observation.
-    pub async fn read_cluster(&self) -> Result<Arc<Observation>, Stop> {
+    pub async fn read_cluster(&self) -> Result<Arc<Observation>, OperationError> {
         let called_at = Instant::now();
         let deadline = called_at + self.run.spec.timing.attach;
         let mut reader = self.run.reader.lock().await;
@@ -204,7 +204,7 @@ impl DropletWork<'_> {
             self.check_lock().await?;
             let started_at = Instant::now();
             let read = async {
-                match self.run.terms.reads {
+                match self.run.options.reads {
                     Reads::Release if lock(&self.run.state).droplet().is_none() => {
                         reader.observer.read_for_release().await
                     }
@@ -235,7 +235,7 @@ impl DropletWork<'_> {
     pub async fn read_cluster_until(
         &self,
         is_current: impl Fn(&Observation) -> bool,
-    ) -> Result<Arc<Observation>, Stop> {
+    ) -> Result<Arc<Observation>, OperationError> {
         let deadline = Instant::now() + self.run.spec.timing.attach;
         loop {
             let is_last = Instant::now() >= deadline;
@@ -243,14 +243,17 @@ impl DropletWork<'_> {
             if is_current(&observation) {
                 return Ok(observation);
             } else if is_last {
-                return Err(Stop::failed(FailureClass::Api, "the list of droplets does not show their current tags"));
+                return Err(OperationError::failed(
+                    FailureClass::Api,
+                    "the list of droplets does not show their current tags",
+                ));
             }
             sleep(self.run.spec.timing.step_poll).await;
         }
     }
 
     /// Waits, and fails if the lock is lost meanwhile.
-    pub async fn wait(&self, duration: Duration) -> Result<(), Stop> {
+    pub async fn wait(&self, duration: Duration) -> Result<(), OperationError> {
         let end = Instant::now() + duration;
         while Instant::now() < end {
             self.check_lock().await?;

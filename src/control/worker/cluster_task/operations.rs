@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use tokio::task::JoinError;
 
 use super::{ClusterJob, ClusterTask};
-use crate::control::next::{Goal, Next, Obstacle, allows_next};
+use crate::control::next::{BlockReason, Goal, Next, allows_next};
 use crate::control::scaling::{Change, Operation, OperationKind, OperationState, Outcome, Reporter};
 use crate::control::worker::{ClusterState, Evaluation, EventKind};
 use crate::model::policy::Refusal;

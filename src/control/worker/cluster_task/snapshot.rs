@@ -1,4 +1,4 @@
-//! Takes the snapshot of a confirmed release. That can take an hour, so it is no operation: autoscaling goes on meanwhile.
+//! Takes the snapshot of a confirmed release. That can take an hour, so it runs outside any operation and doesn't block autoscaling.
 
 use std::sync::Arc;
 

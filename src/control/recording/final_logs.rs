@@ -1,4 +1,4 @@
-//! Reads the last words of a failed clone, before it is removed.
+//! Reads the final logs of a failed clone, before it is removed.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use tokio::time::timeout;
 
 use super::Recorder;
-use super::entry::{LastWords, RecordedDroplet, RecordedEntry};
+use super::entry::{FinalLogs, RecordedDroplet, RecordedEntry};
 use crate::io::cloud::SystemClock;
 use crate::io::hook::{CloneCall, CloneHooks, FailedClone, HookCall, HookEnd, HookError, Hooks};
 use crate::io::live::{LiveSample, Sampler, StoredSample};
@@ -20,26 +20,26 @@ use crate::model::cluster::{ClusterSpec, Droplet, Member, Nonce, Outliers, Role}
 /// The removal waits ten seconds at most.
 const READING_TIME: Duration = Duration::from_secs(8);
 
-/// Adds the reading of last words to the configured hooks.
+/// Adds the reading of final logs to the configured hooks.
 #[derive(Debug)]
-pub struct LastWordsHooks {
+pub struct FinalLogsHooks {
     hooks: Arc<ConfiguredHooks>,
     recorder: Option<Arc<Recorder>>,
     /// `Some` if a command wants them, whatever the configuration says.
-    collected: Arc<Mutex<Option<Vec<LastWords>>>>,
+    collected: Arc<Mutex<Option<Vec<FinalLogs>>>>,
 }
 
-impl LastWordsHooks {
+impl FinalLogsHooks {
     pub fn new(hooks: Arc<ConfiguredHooks>, recorder: Option<Arc<Recorder>>) -> Self {
         Self { hooks, recorder, collected: Arc::default() }
     }
 
-    /// Reads last words from now on, and collects them for [`Self::take`].
+    /// Reads final logs from now on, and collects them for [`Self::take`].
     pub fn start_collecting(&self) {
         *lock(&self.collected) = Some(Vec::new());
     }
 
-    pub fn take(&self) -> Vec<LastWords> {
+    pub fn take(&self) -> Vec<FinalLogs> {
         lock(&self.collected).take().unwrap_or_default()
     }
 }
@@ -48,7 +48,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Hooks for LastWordsHooks {
+impl Hooks for FinalLogsHooks {
     fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
         self.hooks.run(call)
     }
@@ -67,15 +67,15 @@ impl Hooks for LastWordsHooks {
         self.hooks.run_for(call)
     }
 
-    fn keep_last_words(&self, spec: &ClusterSpec, clone: FailedClone) -> BoxFuture<'static, ()> {
+    fn keep_final_logs(&self, spec: &ClusterSpec, clone: FailedClone) -> BoxFuture<'static, ()> {
         let (ssh, spec) = (self.hooks.ssh(), spec.clone());
         let (recorder, collected) = (self.recorder.clone(), Arc::clone(&self.collected));
         async move {
             let lines = read_last_lines(&ssh, &clone.droplet, &spec.logs, READING_TIME);
             let (lines, sample) = join(lines, timeout(READING_TIME, sample(&ssh, &clone.droplet))).await;
-            let words = LastWords::new(&clone, lines);
+            let words = FinalLogs::new(&clone, lines);
             if let Some(recorder) = recorder {
-                recorder.keep_last_words(&spec.name, &clone, &words, sample.ok().flatten());
+                recorder.keep_final_logs(&spec.name, &clone, &words, sample.ok().flatten());
             }
             if let Some(all) = lock(&collected).as_mut() {
                 // A worker can be read before and after its last job.
@@ -88,17 +88,17 @@ impl Hooks for LastWordsHooks {
 }
 
 impl Recorder {
-    pub(crate) fn keep_last_words(
+    pub(crate) fn keep_final_logs(
         &self,
         cluster: &str,
         clone: &FailedClone,
-        words: &LastWords,
+        words: &FinalLogs,
         sample: Option<LiveSample>,
     ) {
         let (at, droplet) = (words.at, RecordedDroplet::of(&as_member(&clone.droplet)));
         // The local clock may differ from the server's.
         let sample = sample.map(|sample| RecordedEntry::Live(words.droplet, StoredSample::of(&sample, None).at(at)));
-        let entries = [RecordedEntry::Droplet(droplet), RecordedEntry::LastWords(words.clone())];
+        let entries = [RecordedEntry::Droplet(droplet), RecordedEntry::FinalLogs(words.clone())];
         let key = self.key(cluster, clone.account.as_deref());
         self.append(key, at, entries.into_iter().chain(sample).map(|entry| (at, entry)).collect());
     }

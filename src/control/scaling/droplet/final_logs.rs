@@ -28,6 +28,6 @@ pub async fn keep(work: &DropletWork<'_>, droplet: &Droplet) {
         let seen = work.run.reader.lock().await.last.as_ref().map(|(_, seen)| (seen.account_id.clone(), seen.base));
         let (account, base) = seen.unwrap_or_default();
         let clone = FailedClone { droplet: droplet.clone(), account, base, at: work.run.cloud.clock().now() };
-        let _ = timeout(LONGEST_DELAY, hooks.keep_last_words(spec, clone)).await;
+        let _ = timeout(LONGEST_DELAY, hooks.keep_final_logs(spec, clone)).await;
     }
 }

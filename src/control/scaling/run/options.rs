@@ -1,8 +1,8 @@
-//! The terms on which an operation runs. Each kind chooses its own, so that the shared steps need not know who calls them.
+//! The options of a running operation. Each kind chooses its own, so that the shared steps need not know who calls them.
 
-/// What an operation heeds, reads and delays.
+/// Selects an operation's checks, reads and backoff.
 #[derive(Debug, Clone, Copy)]
-pub struct Terms {
+pub struct RunOptions {
     /// True if a person has confirmed it. Then the cooldown, a pause and a backoff were only warnings.
     pub is_confirmed: bool,
     /// True if its driver has just planned it, so that it can take the lock at once.
