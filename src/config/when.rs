@@ -7,25 +7,12 @@ use jiff::{Timestamp, ToSpan};
 use super::moment::parse_time_of_day;
 use super::{Moment, parse_duration};
 use crate::model::cluster::format_duration;
+use crate::util::month;
 use crate::util::zone::split_zone;
 
 const MAX_LENGTH: usize = 100;
 /// February 29 can be this many days away.
 const MAX_SEARCHED_DAYS: i32 = 8 * 366;
-const MONTHS: [&str; 12] = [
-    "january",
-    "february",
-    "march",
-    "april",
-    "may",
-    "june",
-    "july",
-    "august",
-    "september",
-    "october",
-    "november",
-    "december",
-];
 const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
 /// What a time is given for. Released versions read `02:00:00` differently for each.
@@ -202,7 +189,11 @@ impl TimeWords {
             ("next", _) => set(&mut self.direction, 1),
             (_, Some(year @ 1970..)) => set(&mut self.year, year),
             (_, Some(day @ 1..=31)) => set(&mut self.day, i8::try_from(day).ok()?),
-            _ => match (position(&WEEKDAYS, &lower), position(&MONTHS, &lower), parse_numeric_date(word)) {
+            _ => match (
+                position(&WEEKDAYS, &lower),
+                month::number(lower.trim_end_matches('.')),
+                parse_numeric_date(word),
+            ) {
                 (Some(day), ..) => set(&mut self.weekday, Weekday::from_monday_one_offset(day).ok()?),
                 (_, Some(month), _) => set(&mut self.month, month),
                 (.., Some((date, time))) => {

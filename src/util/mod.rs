@@ -3,6 +3,7 @@
 pub mod glossary;
 pub(crate) mod hang;
 pub(crate) mod input;
+pub(crate) mod month;
 pub(crate) mod sandbox;
 pub(crate) mod sort;
 pub(crate) mod suggest;

@@ -74,7 +74,6 @@ pub const LEVEL_NAMES: [&str; 3] = [
     "ERROR|ERR|ERRO|EROR|FAIL|SEVERE|FATAL|FATA|FTL|CRIT|CRITICAL|ALERT|EMERG|EMERGENCY|PANIC|DPANIC",
 ];
 
-pub const MONTHS: &str = "Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec";
 const WEEKDAY: &str = "(?:(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? )?";
 const CLOCK: &str = r"(?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d+))?)?(?:(?: |\xE2\x80\xAF)(?<half>[AP])M\b)?";
 
@@ -118,7 +117,7 @@ fn compile(pattern: &str) -> Regex {
     let pattern = pattern
         .replace("{clock}", CLOCK)
         .replace("{weekday}", WEEKDAY)
-        .replace("{month}", &format!("(?<month>{MONTHS})"))
+        .replace("{month}", &format!("(?<month>{})", crate::util::month::short_names().collect::<Vec<_>>().join("|")))
         .replace("{LEVEL}", &LEVEL_NAMES.join("|"));
     RegexBuilder::new(&pattern).unicode(false).build().expect("a valid pattern")
 }

@@ -5,7 +5,7 @@ use jiff::civil::{Date, Time};
 use jiff::tz::Offset;
 use regex::bytes::Captures;
 
-use super::formats::{BEFORE_TIME, MONTHS, TIME_KEYS, TIMES, without_colors};
+use super::formats::{BEFORE_TIME, TIME_KEYS, TIMES, without_colors};
 use crate::util::zone::split_zone;
 
 /// Returns the time of a line, and the line without a time stamp at its start. `zone` applies if the line names none.
@@ -83,7 +83,7 @@ fn group<'a>(found: &Captures<'a>, name: &str) -> Option<&'a str> {
 /// Returns the dates that a time stamp can mean.
 fn read_dates(found: &Captures<'_>, this_year: i16) -> Option<Vec<Date>> {
     let (name, day) = (group(found, "month")?, group(found, "day")?.parse().ok()?);
-    let month = name.parse().ok().or_else(|| Some(MONTHS.split('|').zip(1..).find(|(known, _)| *known == name)?.1))?;
+    let month = name.parse().ok().or_else(|| crate::util::month::number(name))?;
     let years =
         group(found, "year").and_then(|year| year.parse().ok()).map_or(this_year - 1..=this_year, |year| year..=year);
     let is_any_order = group(found, "any_order").is_some() && group(found, "half").is_none();

@@ -128,10 +128,9 @@ fn is_weekday(word: &str) -> bool {
 /// Parses an English or German name.
 fn parse_month(word: &str) -> Option<i8> {
     let start: String = word.chars().take(3).collect();
-    let names = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
     let german = [("mär", 3), ("mrz", 3), ("mai", 5), ("okt", 10), ("dez", 12)];
     let german = german.into_iter().find(|(name, _)| *name == start).map(|(_, month)| month);
-    german.or_else(|| (1..).zip(names).find(|(_, name)| *name == start).map(|(month, _)| month))
+    german.or_else(|| crate::util::month::number(&start))
 }
 
 #[cfg(test)]
