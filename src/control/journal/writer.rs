@@ -1,13 +1,13 @@
 //! Writes records from its own thread, so that a slow disk does not delay scaling. If the journal cannot be written, records
 //! are lost, which is reported once.
 
+use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
-use std::{io, thread};
 
 use super::{Author, Contents, Record, file, read};
+use crate::util::writer::WriterThread;
 
 /// The number of records that can wait for a slow disk.
 const QUEUE_LENGTH: usize = 1024;
@@ -19,15 +19,9 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 pub struct JournalWriter {
     path: PathBuf,
     author: Author,
-    /// Sends to the thread, which starts with the first record.
-    queue: OnceLock<SyncSender<WriterMessage>>,
+    /// It starts with the first record.
+    thread: OnceLock<Option<WriterThread<String>>>,
     error: Arc<Mutex<WriteError>>,
-}
-
-enum WriterMessage {
-    Line(String),
-    /// Drops the sender when everything before is written.
-    Flush(SyncSender<()>),
 }
 
 #[derive(Default)]
@@ -41,7 +35,7 @@ enum WriteError {
 impl JournalWriter {
     /// A writer for the journal in this folder. The file is created with the first record.
     pub fn new(folder: &Path, author: Author) -> Self {
-        Self { path: file::path(folder), author, queue: OnceLock::new(), error: Arc::default() }
+        Self { path: file::path(folder), author, thread: OnceLock::new(), error: Arc::default() }
     }
 
     /// Reads the journal that this writer appends to.
@@ -51,33 +45,27 @@ impl JournalWriter {
 
     /// Waits up to half a second until all records are written.
     pub fn flush(&self) {
-        let Some(queue) = self.queue.get() else { return };
-        let (done, wait) = sync_channel(1);
-        if queue.try_send(WriterMessage::Flush(done)).is_ok() {
-            // After a timeout the last records may be lost.
-            let _ = wait.recv_timeout(FLUSH_TIMEOUT);
-        }
+        self.thread.get().into_iter().flatten().for_each(|thread| thread.flush(FLUSH_TIMEOUT));
     }
 
-    fn queue(&self) -> &SyncSender<WriterMessage> {
-        self.queue.get_or_init(|| {
-            let (sender, messages) = sync_channel(QUEUE_LENGTH);
-            let (path, error) = (self.path.clone(), Arc::clone(&self.error));
-            let work = move || write_messages(&path, &messages, &error);
-            if let Err(error) = thread::Builder::new().name("journal".to_owned()).spawn(work) {
-                set_error(&self.error, &self.path, &error);
+    fn start_thread(&self) -> Option<WriterThread<String>> {
+        let (path, error, mut is_first) = (self.path.clone(), Arc::clone(&self.error), true);
+        let write = move |line: String| {
+            if std::mem::take(&mut is_first) {
+                file::make_folder_private(&path);
             }
-            sender
-        })
+            file::append(&path, &line).unwrap_or_else(|reason| set_error(&error, &path, &reason));
+        };
+        WriterThread::start("journal", QUEUE_LENGTH, write)
+            .inspect_err(|it| set_error(&self.error, &self.path, it))
+            .ok()
     }
 
     /// Queues a record. Never blocks.
     pub fn write(&self, record: Record) {
         let Ok(line) = serde_json::to_string(&Record { who: self.author.clone(), ..record }) else { return };
-        match self.queue().try_send(WriterMessage::Line(line)) {
-            // Without a thread an error was already reported.
-            Ok(()) | Err(TrySendError::Disconnected(_)) => {}
-            Err(TrySendError::Full(_)) => set_error(&self.error, &self.path, &"the disk is too slow"),
+        if self.thread.get_or_init(|| self.start_thread()).as_ref().is_some_and(|thread| !thread.send(line)) {
+            set_error(&self.error, &self.path, &"the disk is too slow");
         }
     }
 
@@ -94,20 +82,6 @@ impl JournalWriter {
 impl Drop for JournalWriter {
     fn drop(&mut self) {
         self.flush();
-    }
-}
-
-fn write_messages(path: &Path, messages: &Receiver<WriterMessage>, error: &Mutex<WriteError>) {
-    file::make_folder_private(path);
-    while let Ok(message) = messages.recv() {
-        match message {
-            WriterMessage::Line(line) => {
-                if let Err(reason) = file::append(path, &line) {
-                    set_error(error, path, &reason);
-                }
-            }
-            WriterMessage::Flush(done) => drop(done),
-        }
     }
 }
 

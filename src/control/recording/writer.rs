@@ -6,9 +6,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
@@ -16,6 +14,7 @@ use rustix::fs::{OFlags, statvfs};
 
 use super::entry::RecordedEntry;
 use super::files::{self, HOUR_S, RecordingKey, RecordingLimits};
+use crate::util::writer::WriterThread;
 
 /// The batches that can wait for a slow disk.
 const QUEUE_LENGTH: usize = 256;
@@ -26,15 +25,8 @@ const PARTS_OF_LIMIT: u64 = 100;
 /// Entries, each with the time that decides about its file.
 pub(super) type Entries = Vec<(i64, RecordedEntry)>;
 
-enum RecorderJob {
-    Append {
-        key: RecordingKey,
-        now: i64,
-        entries: Entries,
-    },
-    /// The sender is dropped when everything before is written.
-    Flush(SyncSender<()>),
-}
+/// Entries with their cluster and the time.
+type Batch = (RecordingKey, i64, Entries);
 
 /// What was not written.
 #[derive(Debug, Default)]
@@ -51,8 +43,8 @@ pub struct Recorder {
     api_url: String,
     run: String,
     retention: RecordingLimits,
-    /// The thread starts with the first entry.
-    queue: OnceLock<SyncSender<RecorderJob>>,
+    /// It starts with the first entry.
+    thread: OnceLock<Option<WriterThread<Batch>>>,
     losses: Arc<Losses>,
     /// The local time at the start, which no later change of a clock affects.
     started: (i64, Instant),
@@ -63,7 +55,7 @@ impl Recorder {
     pub fn new(state_folder: &Path, api_url: &str, run: &str, retention: RecordingLimits) -> Self {
         let (state_folder, api_url, run) = (state_folder.to_owned(), api_url.to_owned(), run.to_owned());
         let started = (Timestamp::now().as_second(), Instant::now());
-        Self { state_folder, api_url, run, retention, queue: OnceLock::new(), losses: Arc::default(), started }
+        Self { state_folder, api_url, run, retention, thread: OnceLock::new(), losses: Arc::default(), started }
     }
 
     pub fn key(&self, cluster: &str, account: Option<&str>) -> RecordingKey {
@@ -91,29 +83,27 @@ impl Recorder {
     pub(super) fn append(&self, key: RecordingKey, now: i64, entries: Entries) {
         // A file is only old if both clocks say so.
         let now = now.min(self.started.0.saturating_add_unsigned(self.started.1.elapsed().as_secs()));
-        if !entries.is_empty() && self.queue().try_send(RecorderJob::Append { key, now, entries }).is_err() {
+        let thread = || self.thread.get_or_init(|| self.start_thread()).as_ref();
+        if !entries.is_empty() && !thread().is_some_and(|thread| thread.send((key, now, entries))) {
             self.losses.report(Some("the disk is too slow".to_owned()));
         }
     }
 
     /// Waits up to `longest` for all entries to be written.
     pub fn flush(&self, longest: Duration) {
-        let (done, wait) = sync_channel(1);
-        if self.queue.get().is_some_and(|queue| queue.try_send(RecorderJob::Flush(done)).is_ok()) {
-            let _ = wait.recv_timeout(longest);
-        }
+        self.thread.get().into_iter().flatten().for_each(|thread| thread.flush(longest));
     }
 
-    fn queue(&self) -> &SyncSender<RecorderJob> {
-        self.queue.get_or_init(|| {
-            let (sender, jobs) = sync_channel(QUEUE_LENGTH);
-            let (folder, run, losses) = (files::folder(&self.state_folder), self.run.clone(), Arc::clone(&self.losses));
-            let appender =
-                Appender { folder, run, retention: self.retention, pruned_in: 0, unchecked_bytes: 0, is_torn: false };
-            // Without a thread the queue is closed, which `append` reports.
-            let _ = thread::Builder::new().name("recording".to_owned()).spawn(move || appender.serve(&jobs, &losses));
-            sender
-        })
+    fn start_thread(&self) -> Option<WriterThread<Batch>> {
+        let (folder, run, losses) = (files::folder(&self.state_folder), self.run.clone(), Arc::clone(&self.losses));
+        let mut appender =
+            Appender { folder, run, retention: self.retention, pruned_in: 0, unchecked_bytes: 0, is_torn: false };
+        let write = move |(key, now, entries): Batch| {
+            let result = appender.append(key, now.div_euclid(HOUR_S), &entries);
+            appender.is_torn |= result.is_err();
+            losses.report(result.err().map(|error| format!("cannot write to {}: {error}", appender.folder.display())));
+        };
+        WriterThread::start("recording", QUEUE_LENGTH, write).ok()
     }
 }
 
@@ -139,21 +129,6 @@ struct Appender {
 }
 
 impl Appender {
-    fn serve(mut self, jobs: &Receiver<RecorderJob>, losses: &Losses) {
-        for job in jobs {
-            match job {
-                RecorderJob::Append { key, now, entries } => {
-                    let result = self.append(key, now.div_euclid(HOUR_S), &entries);
-                    self.is_torn |= result.is_err();
-                    losses.report(
-                        result.err().map(|error| format!("cannot write to {}: {error}", self.folder.display())),
-                    );
-                }
-                RecorderJob::Flush(done) => drop(done),
-            }
-        }
-    }
-
     fn append(&mut self, key: RecordingKey, now_hour: i64, entries: &Entries) -> io::Result<()> {
         let mut texts = BTreeMap::<i64, Vec<u8>>::new();
         for (at, entry) in entries.iter().filter(|(at, _)| at.div_euclid(HOUR_S) > now_hour - self.retention.hours) {

@@ -1,0 +1,40 @@
+//! A thread that writes files, so that a slow disk delays nothing else.
+
+use std::sync::mpsc::{SyncSender, sync_channel};
+use std::time::Duration;
+use std::{io, thread};
+
+#[derive(Debug)]
+pub struct WriterThread<T>(SyncSender<Message<T>>);
+
+enum Message<T> {
+    Write(T),
+    /// The sender is dropped when everything before is written.
+    Flush(SyncSender<()>),
+}
+
+impl<T: Send + 'static> WriterThread<T> {
+    /// Starts a thread that passes each item to `write`. At most `capacity` items wait for it.
+    pub fn start(name: &str, capacity: usize, mut write: impl FnMut(T) + Send + 'static) -> io::Result<Self> {
+        let (sender, messages) = sync_channel(capacity);
+        let handle = move |message| match message {
+            Message::Write(item) => write(item),
+            Message::Flush(done) => drop(done),
+        };
+        thread::Builder::new().name(name.to_owned()).spawn(move || messages.into_iter().for_each(handle))?;
+        Ok(Self(sender))
+    }
+
+    /// Never blocks. Returns false if the item is lost, because too many are waiting.
+    pub fn send(&self, item: T) -> bool {
+        self.0.try_send(Message::Write(item)).is_ok()
+    }
+
+    /// Waits up to `longest` until all items are written.
+    pub fn flush(&self, longest: Duration) {
+        let (done, wait) = sync_channel(1);
+        if self.0.try_send(Message::Flush(done)).is_ok() {
+            let _ = wait.recv_timeout(longest);
+        }
+    }
+}
