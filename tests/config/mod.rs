@@ -1,5 +1,7 @@
 //! The configuration: files, environment variables, flags, and their precedence.
 
+mod any_text;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -7,7 +9,6 @@ use std::time::Duration;
 use dropscale::cluster::{CloneSpec, Metric, Timing};
 use dropscale::config::{Config, Environment, Flags, Origin, Setting, load, parse_str};
 use dropscale::policy::{ForecastMode, Limits, ScalingMode};
-use proptest::prelude::*;
 
 fn folder(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/config/files").join(name)
@@ -422,39 +423,6 @@ fn user_data_is_read_from_its_file() {
     assert!(error().contains("larger than 64 KiB"), "{}", error());
     fs::write(home.path().join("data"), [0xff, 0xfe]).unwrap();
     assert!(error().contains("not UTF-8"), "{}", error());
-}
-
-/// Complete and broken lines in any order.
-fn lines() -> impl Strategy<Value = String> {
-    let words = [
-        "[clusters.web]",
-        "[clusters.web.scale_up]",
-        "[",
-        "]",
-        "tag = ",
-        "max = ",
-        "load = ",
-        "\"web\"",
-        "\"\"\"",
-        "5",
-        "-1",
-    ];
-    let words = [
-        &words[..],
-        &["nan", "1e999", "0x", "true", "{}", "[1, 'a']", "1979-05-27", "=", "\n", "\r\n", "#", "\u{feff}", "ä"],
-    ]
-    .concat();
-    proptest::collection::vec(proptest::sample::select(words), 0..40).prop_map(|words| words.concat())
-}
-
-proptest! {
-    #[test]
-    fn any_text_is_a_configuration_or_causes_problems(text in prop_oneof![".{0,200}", lines()]) {
-        match parse_str(&text, "any.toml") {
-            Ok(config) => prop_assert!(!config.clusters.is_empty()),
-            Err(errors) => prop_assert!(!errors.errors().is_empty()),
-        }
-    }
 }
 
 #[test]

@@ -1,15 +1,17 @@
 //! What is wrong with a cluster, and what to do about it. Pure functions of an observation.
 //!
-//! `kind` lists the problems, `check` finds them, and `text` has their words. `release` has all three for releases.
+//! `kind` lists the problems, `check` and `droplet` find them, and `text` has their words. `release` has all three for releases.
 
 mod check;
+mod droplet;
 mod finding;
 mod kind;
 mod release;
 mod text;
 
-pub(crate) use check::{attach_command, firewall_gaps, power_on_command, watched_findings};
 pub use check::{findings, other_limits};
+pub(crate) use check::{firewall_gaps, watched_findings};
+pub(crate) use droplet::{attach_command, power_on_command};
 pub use finding::{Finding, FindingKey, Level};
 pub use kind::FindingKind;
 pub use release::ReleaseFinding;
