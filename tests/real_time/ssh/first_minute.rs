@@ -110,7 +110,9 @@ fn a_hook_that_outlives_its_timeout_keeps_its_worker_from_draining() {
         let backoff = workers.0.api.tags("base", "dropscale:backoff:").remove(0);
         workers.0.api.world.with(|world| world.delete_tag(&backoff)).unwrap();
         workers.spawn("auto --watch --every 1s").expect("web001 was removed");
-        assert_eq!(workers.ran(LATER), "prepare drain ");
+        // A refresh that began before the worker was reported idle asks it again.
+        let ran = workers.ran(LATER);
+        assert!(ran.starts_with("prepare drain ") && ran.matches("prepare").count() == 1, "{ran}");
     });
 }
 
