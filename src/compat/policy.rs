@@ -12,7 +12,6 @@ pub use crate::model::release::{
     verdict::{CHECKS as RELEASE_CHECKS, differences},
 };
 
-/// The next step of a release.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq)]
 pub enum ReleaseStep {

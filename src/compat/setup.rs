@@ -11,7 +11,6 @@ use crate::model::cluster::{Droplet, Image};
 pub struct Builder<'a, C>(ClusterBuilder<'a>, PhantomData<&'a C>);
 
 impl<'a, C: Cloud> Builder<'a, C> {
-    /// Returns a builder that reports its progress.
     pub fn new(cloud: &'a C, report: &'a dyn Fn(&str)) -> Self {
         Self(ClusterBuilder::new(cloud, report), PhantomData)
     }

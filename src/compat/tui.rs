@@ -15,7 +15,6 @@ use crate::tui::{App, LiveRequest, LogRequest, Options, TuiError, TuiExit, show}
 /// Something that the event loop does.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Task {
-    /// Sends a command to the worker.
     Send(Command),
     /// Copies a text to the terminal's clipboard.
     Copy(String),

@@ -69,7 +69,6 @@ impl Column {
         Self::all().into_iter().chain([Self::Name]).find(|column| column.key() == key)
     }
 
-    /// Returns its title in the table.
     pub fn title(self) -> &'static str {
         match self {
             Self::Name => "NAME",

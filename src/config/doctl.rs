@@ -27,7 +27,6 @@ pub struct DoctlToken {
     /// The token, not yet checked.
     pub secret: SecretString,
     pub context: String,
-    /// The configuration file.
     pub path: PathBuf,
 }
 

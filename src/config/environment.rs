@@ -23,7 +23,6 @@ pub struct Environment {
 }
 
 impl Environment {
-    /// Returns the environment of this process.
     pub fn current() -> Self {
         let text = |text: OsString| text.to_string_lossy().into_owned();
         let folders = BaseDirs::new();

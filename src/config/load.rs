@@ -57,7 +57,6 @@ pub struct Config {
     pub notify: Vec<Notify>,
     /// The columns of the droplet table, if they are configured.
     pub columns: Option<Vec<Column>>,
-    /// The file, if there is one.
     pub file: Option<PathBuf>,
     /// Valid settings that are probably mistakes.
     pub warnings: Vec<String>,
@@ -146,7 +145,6 @@ pub fn fields() -> Vec<FieldInfo> {
     [global.fields, cluster.fields, keys.fields].concat()
 }
 
-/// A cluster's table in the file.
 struct ClusterTable<'a> {
     name: String,
     origin: Option<Origin>,

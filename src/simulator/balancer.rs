@@ -25,9 +25,7 @@ pub struct Balancer {
     pub is_network: bool,
     /// The port on which droplets get requests.
     pub port: u16,
-    /// The port of the health check.
     pub health_port: u16,
-    /// The path of the health check.
     pub health_path: String,
     /// When it gets its address, in milliseconds since 1970.
     pub active_at_ms: i64,
@@ -46,7 +44,6 @@ pub struct Member {
     pub healthy: bool,
 }
 
-/// The traffic of a load balancer.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Traffic {
     pub requests_per_second: f64,

@@ -127,7 +127,6 @@ impl Droplet {
         if self.monitoring { &["monitoring", "private_networking"] } else { &[] }
     }
 
-    /// Returns true if it is powered on.
     pub fn is_on(&self) -> bool {
         self.status() == "active"
     }

@@ -26,7 +26,6 @@ impl Call {
     }
 }
 
-/// A fault of an API call.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub enum ApiFault {
     #[default]
@@ -84,7 +83,6 @@ pub struct FaultConfig {
     /// When it starts, counted from the start of the scenario.
     #[serde(default, deserialize_with = "required::deserialize")]
     from: Duration,
-    /// When it ends.
     #[serde(default, deserialize_with = "optional::deserialize")]
     until: Option<Duration>,
     /// The methods it affects; all if empty.
@@ -116,7 +114,6 @@ impl FaultConfig {
             && (self.kind != FaultKind::Busy || call.changes_load_balancer())
     }
 
-    /// Returns the fault for one call.
     pub fn fault(&self) -> ApiFault {
         let error = || ApiError::new(self.status, "Unexpected server-side error");
         match self.kind {

@@ -59,7 +59,6 @@ pub struct Scenario {
     pub workload: WorkloadConfig,
     #[serde(default)]
     pub faults: Vec<FaultConfig>,
-    /// The folder of the scenario file.
     #[serde(skip)]
     pub folder: Option<PathBuf>,
 }
@@ -367,10 +366,8 @@ pub enum LateReads {
 #[derive(Debug, Clone, Copy, PartialEq, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LatencyConfig {
-    /// The shortest time.
     #[serde(deserialize_with = "required::deserialize")]
     pub min: Duration,
-    /// The longest time.
     #[serde(deserialize_with = "required::deserialize")]
     pub max: Duration,
 }

@@ -52,12 +52,10 @@ impl Scenario {
         }
     }
 
-    /// Returns the names of the built-in scenarios.
     pub fn names() -> Vec<&'static str> {
         EMBEDDED.iter().map(|(name, _)| *name).collect()
     }
 
-    /// Returns the built-in scenario with this name.
     pub fn named(name: &str) -> Result<Self, ScenarioError> {
         let (_, text) =
             EMBEDDED.iter().find(|(n, _)| *n == name).ok_or_else(|| ScenarioError::Unknown(name.to_owned()))?;

@@ -90,7 +90,6 @@ impl Telemetry {
         self.droplets.entry(id).or_default().add(at, sample, self.step_s, self.retention);
     }
 
-    /// Records a sample of a load balancer.
     pub fn record_balancer(&mut self, at: i64, id: &str, sample: BalancerSample) {
         self.balancers.entry(id.to_owned()).or_default().add(at, sample, self.step_s, self.retention);
     }

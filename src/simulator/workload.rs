@@ -54,7 +54,6 @@ pub struct Wave {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Ramp {
-    /// When it starts.
     #[serde(deserialize_with = "required::deserialize")]
     pub at: Duration,
     /// How long it takes.

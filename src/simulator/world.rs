@@ -44,7 +44,6 @@ pub struct Action {
 }
 
 impl Action {
-    /// Returns its status at this time.
     pub fn status(&self, now_ms: i64) -> ActionStatus {
         match self.completed_at_ms {
             Some(at) if at <= now_ms => ActionStatus::Completed,

@@ -18,7 +18,6 @@ use crate::util::text::{clean, is_safe, to_ascii};
 /// The smallest terminal in which pages are readable.
 pub const MIN_SIZE: (u16, u16) = (50, 12);
 
-/// A short message.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Toast {
     /// How important it is.

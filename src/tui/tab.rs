@@ -46,7 +46,6 @@ impl Tab {
         }
     }
 
-    /// Returns the tab that a key opens.
     pub fn of(action: KeyAction) -> Option<Self> {
         Self::OF_CLUSTER.into_iter().chain(Self::ABOVE_CLUSTERS).find(|tab| tab.action() == action)
     }

@@ -7,7 +7,6 @@ use crate::model::cluster::Droplet;
 /// Something that the event loop does.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Task {
-    /// Sends a command to the worker.
     Send(Command),
     /// Copies a text to the terminal's clipboard.
     Copy(String),

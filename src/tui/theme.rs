@@ -159,7 +159,6 @@ impl Default for Theme {
 }
 
 impl Theme {
-    /// Returns the built-in theme with this name.
     pub fn named(name: &str) -> Result<Self, ThemeError> {
         let theme = THEMES.iter().find(|(known, _)| *known == name).map(|(_, theme)| *theme);
         theme.ok_or_else(|| ThemeError::Unknown { name: name.to_owned() })

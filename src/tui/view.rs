@@ -266,7 +266,6 @@ pub enum Effect {
     Close,
     /// Does what a key does on the page.
     Press(KeyAction),
-    /// Selects the cluster with this index.
     SelectCluster(usize),
     /// Opens a group of the account, with this droplet selected.
     OpenGroup(usize, Option<DropletId>),
@@ -280,7 +279,6 @@ pub enum Effect {
     ZoomLive(i64),
     /// Opens the live page with the recorded samples of this second, and selects this droplet.
     Play(i64, Option<DropletId>),
-    /// Sets the filter of the page.
     SetFilter(String),
     /// Sorts the droplets by this column, or reverses their order.
     Sort(Column),

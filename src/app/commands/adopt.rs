@@ -130,7 +130,6 @@ fn looks_like_clone(droplet: &Droplet, observation: &Observation, spec: &Cluster
         && check_adoptable(droplet, observation.base, spec).is_ok()
 }
 
-/// The requests that adopting these droplets takes.
 fn requests(droplets: &[&Droplet], spec: &ClusterSpec) -> Vec<ApiRequest> {
     let ownership = spec.ownership_tag();
     let mut requests = vec![ApiRequest::create_tag(&ownership)];

@@ -80,7 +80,6 @@ impl DropletChoice {
         self
     }
 
-    /// Returns true if this droplet is selected.
     pub fn contains(&self, member: &Member) -> bool {
         let is_in =
             |ids: &Option<BTreeSet<DropletId>>| ids.as_ref().is_some_and(|ids| ids.contains(&member.droplet.id));

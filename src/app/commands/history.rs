@@ -70,7 +70,6 @@ struct CloudHistory {
     releases: Vec<PastRelease>,
 }
 
-/// Something that happened.
 enum HistoryEntry {
     /// A line of the journal.
     Step(Box<Record>),
@@ -169,7 +168,6 @@ impl HistoryPrinter {
     }
 }
 
-/// Returns the last items, at most `limit`.
 fn last<T>(items: &[T], limit: Option<usize>) -> &[T] {
     &items[items.len().saturating_sub(limit.unwrap_or(usize::MAX))..]
 }

@@ -262,7 +262,6 @@ pub fn runtime() -> Result<Runtime, Failure> {
         .map_err(|error| Failure::new(Exit::Failed, format!("cannot start the async runtime: {error}")))
 }
 
-/// Starts the worker on its runtime.
 pub fn start(runtime: &Runtime, cloud: Arc<Client>, hooks: Arc<dyn Hooks>, setup: Setup) -> Handle {
     let _context = runtime.enter();
     worker::start(cloud, hooks, setup)

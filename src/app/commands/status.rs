@@ -83,7 +83,6 @@ async fn show(
     }
 }
 
-/// Returns what to show of an evaluation.
 pub fn status<'a>(evaluation: &'a Evaluation, session: &'a Session) -> StatusValues<'a> {
     StatusValues {
         evaluation,

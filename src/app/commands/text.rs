@@ -42,7 +42,6 @@ pub struct TextTable {
 }
 
 impl TextTable {
-    /// A table with these column titles.
     pub fn new(titles: &[&str]) -> Self {
         Self {
             rows: vec![titles.iter().map(|title| ((*title).to_owned(), Some(Ink::Faint))).collect()],

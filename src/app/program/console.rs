@@ -18,7 +18,6 @@ use crate::util::text::{clean, is_utf8, to_ascii};
 /// The standard streams and their settings.
 #[derive(Debug, Clone, Copy)]
 pub struct Console {
-    /// Text or documents.
     pub format: OutputFormat,
     /// Writes documents as YAML instead of JSON.
     is_yaml: bool,

@@ -33,7 +33,6 @@ impl<'a> Lookup<'a> {
     }
 }
 
-/// What was found.
 pub enum Opened {
     Cluster(Box<Session>),
     Group(Box<WatchedGroup>),

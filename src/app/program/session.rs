@@ -126,7 +126,6 @@ impl Session {
         Ok(self.observer_of(self.spec(), selection).observe().await?)
     }
 
-    /// Returns a controller for the selected cluster.
     pub fn controller(&self) -> ClusterController {
         let (spec, policy) = (Arc::clone(self.spec()), Arc::clone(self.policy()));
         let metrics = SCALE_GO_METRICS.map(|(metric, _)| metric);

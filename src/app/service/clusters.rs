@@ -109,7 +109,6 @@ impl<'a> Clusters<'a> {
         self.running.subscribe()
     }
 
-    /// Returns the names of the configured clusters.
     pub fn names(&self) -> String {
         self.wanted.iter().map(|config| config.cluster().spec.name.as_str()).collect::<Vec<_>>().join(", ")
     }

@@ -48,7 +48,6 @@ const MAX_BODY_BYTES: usize = 64 << 10;
 const MIN_SECRET_LENGTH: usize = 16;
 const MAX_SECRET_BYTES: u64 = 4096;
 
-/// The server and what it serves.
 pub struct Server {
     clusters: watch::Receiver<Vec<Arc<Running>>>,
     client: Arc<Client>,

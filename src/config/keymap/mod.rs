@@ -63,7 +63,6 @@ impl Binding {
     }
 }
 
-/// All key bindings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Keymap {
     bindings: Vec<Binding>,

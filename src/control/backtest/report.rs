@@ -48,7 +48,6 @@ pub struct ReportRow {
     /// Its name, such as `CPU 60%`.
     pub title: String,
     pub policy: Policy,
-    /// Whether this is the configured policy.
     pub is_configured: bool,
     /// What it would have done.
     pub outcome: ReplayOutcome,
@@ -58,7 +57,6 @@ pub struct ReportRow {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Report {
     pub cluster: String,
-    /// What was replayed.
     pub input: BacktestInput,
     pub rows: Vec<ReportRow>,
     /// What the cluster really did, if that is known.

@@ -6,7 +6,6 @@ use super::{Diagnosis, Facts, Topic};
 use crate::model::cluster::{LoadBalancer, MAX_MEMBERS_BY_ID, Membership};
 use crate::model::findings::Level;
 
-/// A problem with the load balancer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum BalancerFault {
     /// DigitalOcean could not set it up.

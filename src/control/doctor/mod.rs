@@ -88,7 +88,6 @@ impl Diagnosis {
         Self::new(Level::Warning, Topic::Configuration, warning.to_owned(), "", String::new())
     }
 
-    /// The result of a test notification.
     pub(crate) fn of_notification(receiver: &str, result: Result<(), String>) -> Self {
         let (level, problem, consequence, solution) = match result {
             Ok(()) => (Level::Info, format!("sent a test to {receiver}, as you"), "", "Check that it has arrived"),

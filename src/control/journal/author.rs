@@ -11,14 +11,12 @@ pub struct Author {
     /// The user's name, if known.
     pub user: Option<String>,
     pub host: Option<String>,
-    /// The process id.
     pub pid: u32,
     /// A random id of this run, because process ids are reused.
     pub run: String,
 }
 
 impl Author {
-    /// The author of records from this process.
     pub fn for_this_process(user: Option<&str>, run: String) -> Self {
         // The name is unknown in a systemd timer, for example.
         let user = user.map_or_else(|| format!("uid{}", rustix::process::getuid().as_raw()), str::to_owned);

@@ -22,7 +22,6 @@ pub enum RecordKind {
     Evaluation,
     /// A phase of an operation started.
     PhaseBegun,
-    /// A phase of an operation ended.
     PhaseEnded,
     /// Something happened within a phase, such as a temporary error.
     Note,
@@ -68,7 +67,6 @@ pub struct Record {
     /// The result of the operation: `done`, `refused` or `failed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outcome: Option<String>,
-    /// A human-readable text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
     /// The decision, with the value and thresholds of each metric.

@@ -78,7 +78,6 @@ impl Attempts {
     }
 }
 
-/// Returns what comes next for a goal.
 pub(crate) fn next(goal: &Goal, situation: Situation<'_>, attempts: &Attempts) -> Next {
     match goal {
         Goal::Autoscale(decision) => autoscale::next(decision, situation, attempts),

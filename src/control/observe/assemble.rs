@@ -11,7 +11,6 @@ use crate::model::cluster::{
 };
 use crate::util::sort::Sort;
 
-/// Combines the responses.
 pub fn assemble(spec: &ClusterSpec, at: Timestamp, mut droplets: Vec<Droplet>, resolved: Resolved) -> Observation {
     let mut observation = Observation::empty(at);
     for droplet in &mut droplets {

@@ -83,7 +83,6 @@ impl ClusterObserver {
         Ok(observation)
     }
 
-    /// Stores the response to a job.
     fn store(&mut self, job: &Job, series: &Fetched, observation: &Observation, now: Timestamp) {
         self.schedule.done(job, now);
         let samples = &mut self.samples;

@@ -110,7 +110,6 @@ impl OwnChecks {
         });
     }
 
-    /// Returns the results that have arrived.
     fn take_results(&mut self) -> Vec<CheckResult> {
         let ended: Vec<_> = std::iter::from_fn(|| self.tasks.try_join_next()).collect();
         ended.into_iter().filter_map(|result| self.accept(result)).collect()

@@ -9,7 +9,6 @@ pub enum AdoptError {
     /// It must not be adopted.
     #[error("{0}")]
     Refused(&'static str),
-    /// The API failed.
     #[error(transparent)]
     Cloud(#[from] CloudError),
 }

@@ -63,7 +63,6 @@ pub struct PlannedDroplet {
 }
 
 impl PlannedDroplet {
-    /// Plans to work on this member.
     pub fn new(member: &Member) -> Self {
         let droplet = &member.droplet;
         Self { droplet: droplet.id, name: droplet.name.clone(), price: droplet.size.price }
@@ -203,7 +202,6 @@ impl<'a> PlanContext<'a> {
     }
 }
 
-/// Formats the price of a droplet.
 pub(super) fn format_price(price: Option<Price>) -> String {
     price.map_or_else(|| "unknown".to_owned(), |price| format!("${:.2}/mo", price.monthly))
 }

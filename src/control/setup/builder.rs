@@ -20,7 +20,6 @@ const HEALTH_TIMEOUT: Duration = Duration::from_secs(300);
 /// The reason why a cluster is not complete.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum SetupError {
-    /// A request failed.
     #[error("{}. Run `dropscale init` again to continue", .0.explain())]
     Cloud(#[from] CloudError),
     /// DigitalOcean could not finish an action.
@@ -51,7 +50,6 @@ pub(crate) struct ClusterBuilder<'a> {
 }
 
 impl<'a> ClusterBuilder<'a> {
-    /// Returns a builder that reports its progress.
     pub fn new(cloud: &'a dyn DynCloud, report: &'a dyn Fn(&str)) -> Self {
         Self { cloud, report }
     }

@@ -57,7 +57,6 @@ impl Inventory {
         self.pool_members.contains(&droplet.id)
     }
 
-    /// Returns the droplets behind a load balancer.
     pub fn members(&self, balancer: &LoadBalancer) -> Vec<&Droplet> {
         self.droplets.iter().filter(|droplet| is_member(balancer, droplet)).collect()
     }

@@ -30,13 +30,11 @@ pub struct Event {
     pub id: u64,
     /// The time, by the server's clock; the last time if it happened repeatedly.
     pub at: Timestamp,
-    /// The kind of event, with its details.
     pub kind: EventKind,
     /// How many times in a row it happened.
     pub count: u32,
 }
 
-/// A kind of event, with its details.
 #[derive(Debug, Clone, PartialEq)]
 pub enum EventKind {
     /// Autoscaling was turned on or off.
@@ -101,9 +99,7 @@ pub enum EventKind {
     Scaled(ScalingRecord),
     /// The number of serving droplets changed before this program started.
     ServingChanged {
-        /// The number before.
         from: usize,
-        /// The number after.
         to: usize,
     },
     /// Something is wrong with the cluster.

@@ -117,7 +117,6 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// Changes what is published of a cluster.
     pub fn update(&self, index: usize, change: impl FnOnce(&mut ClusterState)) {
         self.state.send_modify(|state| {
             let state = Arc::make_mut(state);

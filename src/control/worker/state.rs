@@ -92,7 +92,6 @@ pub struct ClusterState {
     pub log: Arc<Vec<ScalingRecord>>,
     /// What the cluster costs this month. Only known for a cluster that someone looks at.
     pub bill: Option<Bill>,
-    /// The current problems.
     pub findings: Arc<Vec<Finding>>,
     /// Details of the droplet that was inspected last.
     pub detail: Option<Arc<DropletDetail>>,

@@ -48,7 +48,6 @@ impl CloudErrorKind {
     }
 }
 
-/// A failed call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CloudError {
     pub kind: CloudErrorKind,

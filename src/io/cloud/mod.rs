@@ -58,7 +58,6 @@ pub trait Cloud: Send + Sync + 'static {
     /// Returns all droplets with this tag. A droplet created a moment ago may be missing.
     fn droplets(&self, tag: &str) -> impl Future<Output = Result<Vec<Droplet>>> + Send;
 
-    /// Returns all droplets of the account.
     fn all_droplets(&self) -> impl Future<Output = Result<Vec<Droplet>>> + Send;
 
     /// Like [`Self::all_droplets`], but with gaps instead of errors. Only for watching: hidden tags look like none.
@@ -147,10 +146,8 @@ pub trait Cloud: Send + Sync + 'static {
 
     fn firewalls(&self) -> impl Future<Output = Result<Vec<Firewall>>> + Send;
 
-    /// Moves a droplet to a project.
     fn assign_to_project(&self, project: &str, id: DropletId) -> impl Future<Output = Result<()>> + Send;
 
-    /// Returns all tags of the account.
     fn tags(&self) -> impl Future<Output = Result<Vec<TagSummary>>> + Send;
 
     /// Returns the number of droplets with this tag, which may not exist.
@@ -202,7 +199,6 @@ pub trait Cloud: Send + Sync + 'static {
         window: Window,
     ) -> impl Future<Output = Result<Vec<LabelledSeries>>> + Send;
 
-    /// Returns a metric of a load balancer.
     fn load_balancer_series(
         &self,
         id: &LoadBalancerId,

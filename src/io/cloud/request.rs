@@ -28,7 +28,6 @@ impl ApiRequest {
         Self { method, segments, query: Vec::new(), body, scope, is_idempotent: true }
     }
 
-    /// Reads something.
     pub fn get(segments: &[&str], scope: &'static str) -> Self {
         Self::new(Method::GET, segments, scope, None)
     }
@@ -42,7 +41,6 @@ impl ApiRequest {
         Self::new(Method::DELETE, segments, scope, None)
     }
 
-    /// Adds a parameter.
     #[must_use]
     pub fn with(mut self, key: &'static str, value: impl Display) -> Self {
         self.query.push((key, value.to_string()));
@@ -55,7 +53,6 @@ impl ApiRequest {
         Self { is_idempotent: false, ..self }
     }
 
-    /// Returns true for requests that read metrics.
     pub fn is_for_metrics(&self) -> bool {
         self.segments.first().is_some_and(|first| first == "monitoring")
     }

@@ -20,7 +20,6 @@ pub struct DropletListing {
     pub(crate) invalid: Option<CloudError>,
 }
 
-/// An SSH key of the account.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct SshKey {
     pub id: u64,
@@ -119,7 +118,6 @@ impl NewLoadBalancer {
     }
 }
 
-/// The id of a droplet action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(transparent)]
 pub struct ActionId(pub u64);
@@ -144,7 +142,6 @@ impl RebootMethod {
     }
 }
 
-/// The status of a droplet action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ActionStatus {
@@ -164,7 +161,6 @@ pub struct DropletAction {
     pub kind: String,
     pub status: ActionStatus,
     pub started_at: Timestamp,
-    /// When it finished.
     pub completed_at: Option<Timestamp>,
 }
 
@@ -188,9 +184,7 @@ pub struct TagSummary {
 /// The time range of a metrics request, both ends included.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Window {
-    /// The first moment.
     pub start: Timestamp,
-    /// The last moment.
     pub end: Timestamp,
 }
 

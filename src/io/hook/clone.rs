@@ -58,9 +58,7 @@ impl HookCommand {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct CloneHooks {
     pub prepare: Option<Preparation>,
-    /// `clone.check`, if it runs on the droplet.
     pub remote_check: Option<String>,
-    /// `clone.drain`, if it runs on the droplet.
     pub remote_drain: Option<String>,
     /// `record`: whether dropscale logs in to keep programs and final logs.
     pub records: bool,

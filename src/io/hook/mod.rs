@@ -76,9 +76,7 @@ impl HookError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HookEnd {
     pub result: Result<(), HookError>,
-    /// Its standard output.
     pub stdout: String,
-    /// Its standard error.
     pub stderr: String,
 }
 

@@ -165,7 +165,6 @@ impl Timeline {
         (last + 1 - i64::from(count)..=last).map(peak).collect()
     }
 
-    /// Returns the droplets that have a sample.
     pub fn samples(&self) -> impl Iterator<Item = (&Track, &LiveSample)> {
         self.tracks.values().filter_map(|track| Some((track, track.at(self.second)?)))
     }

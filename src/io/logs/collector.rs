@@ -32,7 +32,6 @@ pub struct LogBatch {
     pub left_out: usize,
 }
 
-/// The state of one droplet's log.
 struct DropletLog {
     origin: Arc<LogOrigin>,
     is_pending: bool,

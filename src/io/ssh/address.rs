@@ -45,7 +45,6 @@ fn is_in_subnet(local: &[Ipv4Addr], address: &Address) -> bool {
     subnet.is_some_and(|(ip, mask)| local.iter().any(|local| local & mask == ip & mask))
 }
 
-/// Returns the addresses of this machine.
 pub(super) fn local_addresses() -> Vec<Ipv4Addr> {
     let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
     interfaces.filter_map(|interface| Some(interface.address?.as_sockaddr_in()?.ip())).collect()

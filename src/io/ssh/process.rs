@@ -73,9 +73,7 @@ pub struct RemoteProcess {
 pub struct RemoteResult {
     /// Its exit code, if it has finished.
     pub exit: Result<i32, SshError>,
-    /// Its standard output.
     pub stdout: Captured,
-    /// Its standard error.
     pub stderr: Captured,
 }
 

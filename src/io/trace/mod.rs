@@ -31,7 +31,6 @@ use crate::util::input::{LimitedReader, decode};
 const MAX_MIB: usize = 512;
 const MAX_LINE_MIB: usize = 1;
 
-/// Recorded traffic.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Trace {
     /// Requests per second, oldest first. Each is the mean since the previous one.

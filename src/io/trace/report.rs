@@ -27,7 +27,6 @@ pub fn goaccess_to_csv(reader: impl Read) -> Result<Vec<u8>, TraceError> {
     Ok(csv)
 }
 
-/// Returns true if a text is JSON.
 pub fn is_json(head: &str) -> bool {
     let start: String = head.chars().filter(|c| !c.is_whitespace()).take(2).collect();
     ["{\"", "[{", "[["].contains(&start.as_str())

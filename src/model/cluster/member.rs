@@ -81,12 +81,10 @@ impl Member {
         self.is_in_rotation() && self.health != Health::Unhealthy
     }
 
-    /// Returns true if it is powered on.
     pub fn is_active(&self) -> bool {
         self.droplet.status == DropletStatus::Active
     }
 
-    /// Returns true if it is powered off.
     pub fn is_off(&self) -> bool {
         self.droplet.is_off()
     }

@@ -149,7 +149,6 @@ pub(crate) fn firewall_gaps(observation: &Observation, spec: &ClusterSpec) -> im
     })
 }
 
-/// Checks the tags on the base droplet.
 fn check_base_tags(observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> Vec<FindingKind> {
     let future = observation.markers.iter().filter(|marker| marker.is_in_future(observation.at));
     let mut found: Vec<FindingKind> = future.map(|marker| FindingKind::FutureMarker { at: marker.at }).collect();

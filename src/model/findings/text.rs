@@ -53,7 +53,6 @@ impl FindingGroup<'_> {
         }
     }
 
-    /// Describes the problem.
     pub fn what(&self) -> String {
         let first = self.0[0];
         match &first.kind {

@@ -14,9 +14,7 @@ use crate::model::cluster::{Busy, DropletId, Metric, Problem, RecordedReason, Sc
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ScalingAction {
-    /// Add a clone.
     Up,
-    /// Remove a clone.
     Down,
     /// Keep the number of droplets.
     #[serde(rename = "hold")]
@@ -194,7 +192,6 @@ pub enum Reason {
     },
     /// What the most demanding metric needs to stay at its target.
     Target {
-        /// The metric and what it needs.
         need: Need,
     },
     /// More droplets are usually needed at this time of the week.

@@ -46,7 +46,6 @@ pub(super) fn compare_with_thresholds(metric: Metric, observation: &Observation,
     Rule { metric, value, margin, at, known, serving, target: None, need: None, up, down, vote, projected }
 }
 
-/// Compares a metric with its target.
 pub(super) fn compare_with_target(
     metric: Metric,
     target: f64,

@@ -58,10 +58,7 @@ pub enum Refusal {
     BeingCreated { droplets: Vec<String> },
     /// Something that the operation needs is missing.
     #[error("{problem}")]
-    Incomplete {
-        /// The missing part.
-        problem: Problem,
-    },
+    Incomplete { problem: Problem },
     /// The snapshot is not available in the clone's region.
     #[error("the snapshot {snapshot:?} is not in region {region}: transfer it there first")]
     SnapshotElsewhere { snapshot: String, region: String },

@@ -21,7 +21,6 @@ pub struct Limits {
 /// Limits by day and time.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Schedule {
-    /// The time zone of the entries.
     pub time_zone: TimeZone,
     /// The entries, in any order.
     pub entries: Vec<ScheduleEntry>,
@@ -44,7 +43,6 @@ pub enum SchedulePeriod {
     Weekly {
         /// The weekdays on which it starts.
         days: Vec<Weekday>,
-        /// The time at which it starts.
         time: Time,
     },
     /// Between two dates. This takes precedence over weekly entries.

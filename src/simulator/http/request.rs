@@ -99,7 +99,6 @@ impl Request {
     }
 }
 
-/// Parses an id in a path.
 pub fn parse_id(part: &str) -> Result<u64, ApiError> {
     part.parse().map_err(|_| ApiError::not_found())
 }

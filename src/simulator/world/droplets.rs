@@ -128,7 +128,6 @@ impl World {
         boot_ms
     }
 
-    /// Moves a droplet to a project.
     pub fn assign_to_project(&mut self, project: &str, id: u64) -> Result<(), ApiError> {
         if ![PROJECT, DEFAULT_PROJECT].contains(&project) {
             return Err(ApiError::not_found());
@@ -151,7 +150,6 @@ impl World {
         self.scenario.firewall.iter().map(firewall).collect()
     }
 
-    /// Returns the droplets of the Autoscale Pool.
     pub fn pool_members(&self) -> Vec<u64> {
         self.droplets().filter(|droplet| droplet.tags.contains(POOL_TAG)).map(|droplet| droplet.id).collect()
     }
@@ -195,7 +193,6 @@ impl World {
         ApiError::pending_event(self.calls.is_multiple_of(2))
     }
 
-    /// Returns true while an action runs.
     fn has_running_action(&self, droplet: u64) -> bool {
         let mut actions = self.actions.iter().rev().filter(|action| action.droplet == droplet);
         actions.any(|action| action.status(self.now_ms) == ActionStatus::InProgress)

@@ -60,7 +60,6 @@ impl World {
         self.set_tag(tag, id, true)
     }
 
-    /// Removes a tag from a droplet.
     pub fn untag_droplet(&mut self, tag: &str, id: u64) -> Result<(), ApiError> {
         self.require_tag(tag)?;
         self.set_tag(tag, id, false)

@@ -21,7 +21,6 @@ const SYMBOLS: [(&str, &str); 6] = [
     ("!  ✗", "warning and error"),
 ];
 
-/// The width of a column of keys.
 const COLUMN_WIDTH: u16 = 55;
 
 pub struct Help {

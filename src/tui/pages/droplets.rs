@@ -11,7 +11,6 @@ use crate::tui::overlays::{Filter, choose_columns, choose_sorting};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
 use crate::tui::widgets::{DropletTable, PanelGrid, RowSelection, droplet_records};
 
-/// The list of droplets, with its selection.
 #[derive(Default)]
 pub struct DropletList {
     selection: RowSelection,

@@ -34,7 +34,6 @@ impl Multiplexer {
         }
     }
 
-    /// Returns the sequence that copies a text.
     pub fn copy(self, text: &str) -> String {
         let plain = format!("\x1b]52;c;{}\x07", STANDARD.encode(text));
         match self {

@@ -110,7 +110,6 @@ impl Tty {
         self.write_frame(&[MODES, if self.mouse { MOUSE } else { b"" }].concat())
     }
 
-    /// Returns the sequences that restore the terminal.
     fn restore_sequences(&self) -> Vec<u8> {
         [if self.mouse { NO_MOUSE } else { b"" }, LEAVE].concat()
     }

@@ -46,7 +46,6 @@ use super::view::{Context, Target};
 /// Without this, titles would have the style of the border.
 const TITLE: Style = Style::new().fg(Color::Reset).remove_modifier(Modifier::DIM);
 
-/// Returns a panel of a page.
 pub fn panel<'a>(theme: &Theme, title: impl Into<Line<'a>>) -> Block<'a> {
     boxed_panel(theme, title).border_style(theme.border).padding(Padding::horizontal(1))
 }

@@ -56,7 +56,6 @@ pub fn draw_program_totals(frame: &mut Frame, area: Rect, context: &Context) {
     }
 }
 
-/// Draws the programs of one droplet.
 pub fn draw_programs(frame: &mut Frame, area: Rect, context: &Context, sample: &LiveSample) {
     let area = draw_border(frame, area, context);
     let Some(scan) = &sample.scan else {

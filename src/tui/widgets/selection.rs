@@ -26,7 +26,6 @@ impl RowSelection {
         Self { id: Some(id), ..Self::default() }
     }
 
-    /// Returns the id of the selected row.
     pub fn id(&self) -> Option<u64> {
         self.id
     }

@@ -62,7 +62,6 @@ struct SetupPlan {
     /// Whether the base droplet is powered off while its snapshot is taken.
     power_off: bool,
     max: usize,
-    /// The configuration file.
     path: PathBuf,
     /// Whether the base droplet sends metrics.
     has_agent: bool,

@@ -20,7 +20,6 @@ pub struct Choices {
     args: InitArgs,
     wishes: Wishes,
     max: Option<usize>,
-    /// The variables of the `.env` file.
     pub env_file: Option<Environment>,
     /// The cluster that they configure.
     from_env: Option<ClusterConfig>,

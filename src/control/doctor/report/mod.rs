@@ -108,7 +108,6 @@ impl ApiReport {
         })
     }
 
-    /// Adds what a rehearsal has measured.
     pub fn add_rehearsal(&mut self, meter: &LagMeter, durations: &Durations) {
         let measured = meter.check(durations);
         self.assumptions.retain(|known| measured.iter().all(|new| new.id != known.id));

@@ -30,7 +30,6 @@ struct Exchange {
     may_be_missing: bool,
 }
 
-/// The first page of a list.
 #[derive(Default)]
 pub struct FirstPage {
     pub items: Vec<Value>,

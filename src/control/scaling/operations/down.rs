@@ -23,7 +23,6 @@ use crate::model::cluster::{Cost, DropletId, FailureClass, Health, Intake, Membe
 use crate::model::policy::{NotRemovable, Refusal, ScalingAction};
 
 impl OperationKind {
-    /// Removes clones.
     pub const DOWN: &'static Self = &Self {
         key: "down",
         name: "Scale-down",

@@ -100,7 +100,6 @@ impl Change {
         [Self::Up(1), down].into_iter().chain(of_droplet).find(|change| change.kind().key == key)
     }
 
-    /// The kind of operation that makes it.
     pub fn kind(&self) -> &'static OperationKind {
         match self {
             Self::Up(_) => OperationKind::UP,
@@ -203,7 +202,6 @@ impl Operation {
 }
 
 impl Run {
-    /// Makes the change.
     pub(super) async fn work(&self) -> Result<Vec<DropletResult>, OperationError> {
         match self.operation.change {
             Change::Up(_) => self.up().await,

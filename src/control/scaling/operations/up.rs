@@ -18,7 +18,6 @@ use crate::model::findings::firewall_gaps;
 use crate::model::policy::{Refusal, ScalingAction};
 
 impl OperationKind {
-    /// Adds clones.
     pub const UP: &'static Self = &Self {
         key: "up",
         name: "Scale-up",

@@ -53,7 +53,6 @@ pub struct Reader {
     pub last: Option<(Instant, Arc<Observation>)>,
 }
 
-/// A running operation.
 pub struct Run {
     pub cloud: Arc<ConsistentCloud>,
     pub hooks: Arc<dyn Hooks>,
@@ -72,7 +71,6 @@ pub struct Run {
     pub lease: OnceLock<Lease>,
     /// The marker that it has written.
     pub marker: OnceLock<Marker>,
-    /// The tag of its scaling record.
     pub record_tag: OnceLock<String>,
     /// Set if a removal has found that the cluster needs its clones.
     pub needs_clones: OnceLock<Refusal>,

@@ -353,7 +353,6 @@ impl Unit {
         }
     }
 
-    /// Formats a value without the unit.
     pub fn format_number(self, value: f64) -> String {
         self.format_finer(value, 0)
     }

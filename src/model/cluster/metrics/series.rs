@@ -7,7 +7,6 @@ use jiff::Timestamp;
 
 use crate::model::cluster::{Reading, elapsed};
 
-/// One measured value.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Sample {
     /// The time of the measurement.

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::cluster::{ClusterSpec, OperationTag, PROTECT_TAG, Price};
 
-/// The API's id of a droplet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct DropletId(pub u64);

@@ -17,7 +17,6 @@ pub struct Firewall {
 }
 
 impl Firewall {
-    /// Returns true if it protects this droplet.
     pub fn covers(&self, droplet: &Droplet) -> bool {
         self.droplets.contains(&droplet.id) || self.tags.iter().any(|tag| droplet.has_tag(tag))
     }

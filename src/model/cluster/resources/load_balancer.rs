@@ -123,7 +123,6 @@ impl LoadBalancer {
         self.region.is_empty()
     }
 
-    /// Returns true if it lists this droplet.
     pub fn has(&self, id: DropletId) -> bool {
         self.members.contains(&id)
     }

@@ -62,7 +62,6 @@ impl PanelGrid {
 }
 
 impl DropletTable<'_> {
-    /// Draws a panel for each droplet.
     pub fn draw_panels(&self, frame: &mut Frame, area: Rect, grid: PanelGrid, selection: &mut RowSelection) {
         selection.visible_rows(&self.ids(), self.members.len());
         let has_versions = self.has_versions();
