@@ -52,7 +52,7 @@ fn add_recording(text: &mut String, replay: &Playback, start: Timestamp, context
         }
         known_until = *to;
     }
-    for words in replay.final_logs.iter().filter(|words| words.at >= start.as_second()) {
+    for words in replay.last_words.iter().filter(|words| words.at >= start.as_second()) {
         let _ = writeln!(
             text,
             "\n## Last lines of {}\n\n{}. They may contain secrets.\n",

@@ -285,7 +285,7 @@ fn merge(records: Vec<Record>, recording: RecordedPeriod, cloud: CloudHistory) -
         let name = event.droplet.and_then(|id| names.get(&DropletId(id))).cloned().unwrap_or_default();
         entries.push(HistoryEntry::Problem(event, name));
     }
-    entries.extend(recording.final_logs.into_iter().map(HistoryEntry::FinalLogs));
+    entries.extend(recording.last_words.into_iter().map(HistoryEntry::FinalLogs));
     entries.stable_sort_by_key(HistoryEntry::at);
     entries
 }

@@ -4,6 +4,8 @@ mod operation;
 mod scaler;
 
 pub use operation::{Change, Operation, Plan, change_to_count};
+#[doc(hidden)]
+pub use operation::{Intent, Order};
 pub use scaler::{Scaler, delete_tags};
 
 pub use crate::control::scaling::*;

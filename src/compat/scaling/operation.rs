@@ -191,3 +191,25 @@ impl Plan {
         self.existing().len() + self.new_names().len()
     }
 }
+
+/// 0.3.0 offered the conversion to this type. Nothing takes it any more.
+#[doc(hidden)]
+pub enum Intent {
+    Change(Change),
+}
+
+impl From<Change> for Intent {
+    fn from(change: Change) -> Self {
+        Self::Change(change)
+    }
+}
+
+/// Like [`Intent`].
+#[doc(hidden)]
+pub struct Order(pub Operation);
+
+impl From<Operation> for Order {
+    fn from(operation: Operation) -> Self {
+        Self(operation)
+    }
+}

@@ -34,7 +34,7 @@ pub struct RecordedPeriod {
     pub(super) metrics: BTreeMap<(u64, Metric), Series>,
     /// Each with the run that has recorded it.
     pub events: Vec<(Arc<str>, RecordedEvent)>,
-    pub final_logs: Vec<FinalLogs>,
+    pub last_words: Vec<FinalLogs>,
     /// The lines that cannot be read.
     pub damaged: usize,
     /// The files that are too long to be read.
@@ -93,7 +93,7 @@ impl RecordedPeriod {
                 }
             }
             Ok(RecordedEntry::Event(event)) => self.events.push((Arc::clone(run), event)),
-            Ok(RecordedEntry::FinalLogs(words)) => self.final_logs.push(words),
+            Ok(RecordedEntry::FinalLogs(words)) => self.last_words.push(words),
             Ok(RecordedEntry::Live(..)) => {}
             // A later version may have written it.
             Err(error) if error.is_data() => {}

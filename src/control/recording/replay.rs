@@ -25,7 +25,7 @@ pub struct Playback {
     /// Those of other processes, the oldest first.
     pub events: Vec<RecordedEvent>,
     /// The oldest first.
-    pub final_logs: Vec<FinalLogs>,
+    pub last_words: Vec<FinalLogs>,
 }
 
 /// The life of a droplet.
@@ -49,13 +49,13 @@ impl Lane {
 impl Playback {
     /// `history` is what the API still knows.
     pub fn new(recording: &RecordedPeriod, history: &PastMetrics, own_run: &str) -> Self {
-        let mut final_logs = recording.final_logs.clone();
-        final_logs.stable_sort_by_key(|words| words.at);
+        let mut last_words = recording.last_words.clone();
+        last_words.stable_sort_by_key(|words| words.at);
         let (lanes, covered) = lanes(recording);
         let has_deleted = lanes.iter().any(|lane| lane.gone_by.is_some());
         let metrics = history.cluster.iter().filter(|(metric, _)| has_deleted && metric.scope() == Scope::Droplet);
         let means = metrics.map(|(metric, series)| (*metric, mean(*metric, series, recording, history))).collect();
-        Self { lanes, covered, means, events: recording.events_without(own_run), final_logs }
+        Self { lanes, covered, means, events: recording.events_without(own_run), last_words }
     }
 
     pub fn covers(&self, at: Timestamp) -> bool {
@@ -98,7 +98,7 @@ fn lanes(recording: &RecordedPeriod) -> (Vec<Lane>, Vec<[Timestamp; 2]>) {
         }
     }
     // A command records only the final logs of a clone.
-    for words in &recording.final_logs {
+    for words in &recording.last_words {
         lanes
             .entry(words.droplet)
             .and_modify(|lane| lane.gone_by = lane.gone_by.or(lane.spans.is_empty().then(|| time(words.at))));

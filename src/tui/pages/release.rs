@@ -260,7 +260,7 @@ impl<'a> Comparison<'a> {
                 .lane(DropletId(words.droplet))
                 .is_some_and(|lane| lane.droplet.version.as_ref() == Some(&self.new.name))
         };
-        replay.final_logs.iter().rfind(is_new).filter(|_| self.release.state != ReleaseState::Accepted)
+        replay.last_words.iter().rfind(is_new).filter(|_| self.release.state != ReleaseState::Accepted)
     }
 
     fn draw(&self, frame: &mut Frame, area: Rect) {

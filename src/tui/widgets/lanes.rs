@@ -99,7 +99,7 @@ fn cells(lane: &Lane, replay: &Playback, columns: usize, context: &Context) -> V
     let born =
         Timestamp::from_second(lane.droplet.created_at).ok().and_then(|at| period.column_of(at, columns)).unwrap_or(0);
     let gone = lane.gone_by.and_then(|at| period.column_of(at, columns)).unwrap_or(columns);
-    let has_failed = replay.final_logs.iter().any(|words| words.droplet == lane.droplet.id)
+    let has_failed = replay.last_words.iter().any(|words| words.droplet == lane.droplet.id)
         || lane
             .spans
             .iter()

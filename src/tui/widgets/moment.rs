@@ -50,7 +50,7 @@ pub fn draw_moment(
     let block = panel(theme, format!("{name} at {}", time(at)).bold())
         .title(note(Span::styled(gone.or(version).unwrap_or_default(), theme.label)));
     let inner = block.inner(area);
-    let words = past.replay.final_logs.iter().rfind(|words| words.droplet == id.0);
+    let words = past.replay.last_words.iter().rfind(|words| words.droplet == id.0);
     let most = if words.is_some() { MAX_PROGRAMS.min(usize::from(inner.height) / 4 + 1) } else { usize::MAX };
     let mut lines: Vec<Line> = match sample {
         Some(sample) => {

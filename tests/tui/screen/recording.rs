@@ -26,7 +26,7 @@ fn night(droplets: usize, size: (u16, u16)) -> Screen {
     let mut recording = read(folder.path());
     let log = ["resizing upload 8841 (212 MB)", "Out of memory: Killed process 811", "error: <b>connect() failed</b>"];
     let log = log.map(|text| format!("2025-11-24T11:37:55+0000 {name} shop[811]: {text}")).into();
-    recording.final_logs.push(FinalLogs {
+    recording.last_words.push(FinalLogs {
         base: None,
         at: now - 1325,
         droplet: lost.0,

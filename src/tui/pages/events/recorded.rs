@@ -31,7 +31,7 @@ pub fn all_events<'a>(context: &'a Context) -> Vec<Cow<'a, Event>> {
                 .is_some_and(|start| at - start <= SAME_CHANGE_S)
     };
     let mut recorded: Vec<RecordedEvent> =
-        replay.events.iter().cloned().chain(replay.final_logs.iter().map(as_event)).collect();
+        replay.events.iter().cloned().chain(replay.last_words.iter().map(as_event)).collect();
     recorded.stable_sort_by_key(|event| event.at);
     let seconds = recorded.chunk_by(|a, b| a.at == b.at);
     let recorded =
@@ -68,17 +68,17 @@ fn restore(event: &RecordedEvent, place: usize) -> Option<Event> {
 pub fn subject(context: &Context, selected: Option<&Event>) -> Option<(Option<DropletId>, Timestamp)> {
     let past = context.recorded?;
     let Some(at) = context.settings.cursor else {
-        let words = past.replay.final_logs.last()?;
+        let words = past.replay.last_words.last()?;
         return Some((Some(DropletId(words.droplet)), Timestamp::from_second(words.at).ok()?));
     };
     let named = selected.filter(|event| event.at == at).and_then(|event| event.kind.droplet());
     let has_record = |id: &DropletId| {
-        sample_near(past, at, Some(*id)).is_some() || past.replay.final_logs.iter().any(|it| it.droplet == id.0)
+        sample_near(past, at, Some(*id)).is_some() || past.replay.last_words.iter().any(|it| it.droplet == id.0)
     };
     // The panel stays while the cursor moves, if the cluster has any to show.
     let last = || {
         past.replay
-            .final_logs
+            .last_words
             .iter()
             .min_by_key(|words| words.at.abs_diff(at.as_second()))
             .map(|words| DropletId(words.droplet))
