@@ -27,7 +27,7 @@ use crate::app::program::options::{Global, OutputFormat};
 use crate::config::{self, Config, Environment, When};
 use crate::control::journal::{self, Record, RecordKind, SERVICE_FOLDER, Tail};
 use crate::control::observe::{ClusterObserver, MetricSelection};
-use crate::control::recording::{FinalLogs, RecordedEvent, RecordedPeriod};
+use crate::control::recording::{LastWords, RecordedEvent, RecordedPeriod};
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, DynCloud};
 use crate::io::hook::Processes;
@@ -80,7 +80,7 @@ enum HistoryEntry {
     Release(Box<PastRelease>),
     /// A problem that was recorded, and the name of its droplet.
     Problem(RecordedEvent, String),
-    FinalLogs(FinalLogs),
+    LastWords(LastWords),
 }
 
 pub async fn run(
@@ -285,7 +285,7 @@ fn merge(records: Vec<Record>, recording: RecordedPeriod, cloud: CloudHistory) -
         let name = event.droplet.and_then(|id| names.get(&DropletId(id))).cloned().unwrap_or_default();
         entries.push(HistoryEntry::Problem(event, name));
     }
-    entries.extend(recording.last_words.into_iter().map(HistoryEntry::FinalLogs));
+    entries.extend(recording.last_words.into_iter().map(HistoryEntry::LastWords));
     entries.stable_sort_by_key(HistoryEntry::at);
     entries
 }
@@ -297,7 +297,7 @@ impl HistoryEntry {
             Self::Action(action, _) => action.started_at,
             Self::Scaling(entry) => entry.at,
             Self::Release(release) => release.record.at,
-            Self::Problem(RecordedEvent { at, .. }, _) | Self::FinalLogs(FinalLogs { at, .. }) => {
+            Self::Problem(RecordedEvent { at, .. }, _) | Self::LastWords(LastWords { at, .. }) => {
                 Timestamp::from_second(*at).unwrap_or_default()
             }
         }
@@ -322,7 +322,7 @@ impl HistoryEntry {
             Self::Problem(RecordedEvent { level, text, droplet, .. }, name) => {
                 json!({ "source": "recording", "at": self.at(), "droplet": droplet, "droplet_name": name, "level": level, "text": text })
             }
-            Self::FinalLogs(words) => json!({
+            Self::LastWords(words) => json!({
                 "source": "recording", "at": self.at(), "droplet": words.droplet, "droplet_name": words.name, "text": words.summary(),
                 "log": words.log, "cloud_init": words.cloud_init,
             }),

@@ -19,15 +19,10 @@ use crate::model::findings::Level;
 pub enum RecordedEntry {
     Droplet(RecordedDroplet),
     Seen(RecordedRefresh),
-    Metrics {
-        droplet: u64,
-        at: i64,
-        values: BTreeMap<String, f64>,
-    },
+    Metrics { droplet: u64, at: i64, values: BTreeMap<String, f64> },
     Event(RecordedEvent),
     Live(u64, StoredSample),
-    #[serde(rename = "last_words")]
-    FinalLogs(FinalLogs),
+    LastWords(LastWords),
 }
 
 /// What does not change about a droplet. Each file repeats it.
@@ -119,7 +114,7 @@ pub struct RecordedEvent {
 
 /// What was read from a failed clone before its removal.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct FinalLogs {
+pub struct LastWords {
     pub at: i64,
     pub droplet: u64,
     pub name: String,
@@ -132,7 +127,7 @@ pub struct FinalLogs {
     pub base: Option<u64>,
 }
 
-impl FinalLogs {
+impl LastWords {
     pub(crate) fn new(clone: &FailedClone, LastLines { log, cloud_init, problem }: LastLines) -> Self {
         let (at, base) = (clone.at.as_second(), clone.base.map(|id| id.0));
         Self { at, droplet: clone.droplet.id.0, name: clone.droplet.name.clone(), log, cloud_init, problem, base }

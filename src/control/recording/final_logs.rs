@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use tokio::time::timeout;
 
 use super::Recorder;
-use super::entry::{FinalLogs, RecordedDroplet, RecordedEntry};
+use super::entry::{LastWords, RecordedDroplet, RecordedEntry};
 use crate::io::cloud::SystemClock;
 use crate::io::hook::{CloneCall, CloneHooks, FailedClone, HookCall, HookEnd, HookError, Hooks};
 use crate::io::live::{LiveSample, Sampler, StoredSample};
@@ -26,7 +26,7 @@ pub struct FinalLogsHooks {
     hooks: Arc<ConfiguredHooks>,
     recorder: Option<Arc<Recorder>>,
     /// `Some` if a command wants them, whatever the configuration says.
-    collected: Arc<Mutex<Option<Vec<FinalLogs>>>>,
+    collected: Arc<Mutex<Option<Vec<LastWords>>>>,
 }
 
 impl FinalLogsHooks {
@@ -39,7 +39,7 @@ impl FinalLogsHooks {
         *lock(&self.collected) = Some(Vec::new());
     }
 
-    pub fn take(&self) -> Vec<FinalLogs> {
+    pub fn take(&self) -> Vec<LastWords> {
         lock(&self.collected).take().unwrap_or_default()
     }
 }
@@ -73,7 +73,7 @@ impl Hooks for FinalLogsHooks {
         async move {
             let lines = read_last_lines(&ssh, &clone.droplet, &spec.logs, READING_TIME);
             let (lines, sample) = join(lines, timeout(READING_TIME, sample(&ssh, &clone.droplet))).await;
-            let words = FinalLogs::new(&clone, lines);
+            let words = LastWords::new(&clone, lines);
             if let Some(recorder) = recorder {
                 recorder.keep_final_logs(&spec.name, &clone, &words, sample.ok().flatten());
             }
@@ -92,13 +92,13 @@ impl Recorder {
         &self,
         cluster: &str,
         clone: &FailedClone,
-        words: &FinalLogs,
+        words: &LastWords,
         sample: Option<LiveSample>,
     ) {
         let (at, droplet) = (words.at, RecordedDroplet::of(&as_member(&clone.droplet)));
         // The local clock may differ from the server's.
         let sample = sample.map(|sample| RecordedEntry::Live(words.droplet, StoredSample::of(&sample, None).at(at)));
-        let entries = [RecordedEntry::Droplet(droplet), RecordedEntry::FinalLogs(words.clone())];
+        let entries = [RecordedEntry::Droplet(droplet), RecordedEntry::LastWords(words.clone())];
         let key = self.key(cluster, clone.account.as_deref());
         self.append(key, at, entries.into_iter().chain(sample).map(|entry| (at, entry)).collect());
     }

@@ -48,7 +48,7 @@ impl OwnDroplets {
         *offset = read_lines(&file.path, *offset, |line| {
             match (line.starts_with(DROPLET) || line.starts_with(FINAL_LOGS)).then(|| serde_json::from_slice(line)) {
                 Some(Ok(RecordedEntry::Droplet(droplet))) => _ = ids.insert(droplet.id),
-                Some(Ok(RecordedEntry::FinalLogs(words))) => ids.extend(words.base.into_iter().chain([words.droplet])),
+                Some(Ok(RecordedEntry::LastWords(words))) => ids.extend(words.base.into_iter().chain([words.droplet])),
                 _ => {}
             }
         });

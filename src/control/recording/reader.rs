@@ -6,7 +6,7 @@ use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::entry::{FinalLogs, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, time};
+use super::entry::{LastWords, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, time};
 use super::files::{self, RecordingKey};
 use super::owner::OwnDroplets;
 use crate::io::live::{LiveBatch, LiveSample, LiveUpdate, StoredSample};
@@ -34,7 +34,7 @@ pub struct RecordedPeriod {
     pub(super) metrics: BTreeMap<(u64, Metric), Series>,
     /// Each with the run that has recorded it.
     pub events: Vec<(Arc<str>, RecordedEvent)>,
-    pub last_words: Vec<FinalLogs>,
+    pub last_words: Vec<LastWords>,
     /// The lines that cannot be read.
     pub damaged: usize,
     /// The files that are too long to be read.
@@ -93,7 +93,7 @@ impl RecordedPeriod {
                 }
             }
             Ok(RecordedEntry::Event(event)) => self.events.push((Arc::clone(run), event)),
-            Ok(RecordedEntry::FinalLogs(words)) => self.last_words.push(words),
+            Ok(RecordedEntry::LastWords(words)) => self.last_words.push(words),
             Ok(RecordedEntry::Live(..)) => {}
             // A later version may have written it.
             Err(error) if error.is_data() => {}

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 
 use super::RecordedPeriod;
-use super::entry::{FinalLogs, LaneState, RecordedDroplet, RecordedEvent, time};
+use super::entry::{LaneState, LastWords, RecordedDroplet, RecordedEvent, time};
 use crate::control::worker::PastMetrics;
 use crate::model::cluster::{DropletId, Metric, Sample, Scope, Series};
 use crate::util::sort::Sort;
@@ -25,7 +25,7 @@ pub struct Playback {
     /// Those of other processes, the oldest first.
     pub events: Vec<RecordedEvent>,
     /// The oldest first.
-    pub last_words: Vec<FinalLogs>,
+    pub last_words: Vec<LastWords>,
 }
 
 /// The life of a droplet.

@@ -9,7 +9,7 @@ use ratatui::widgets::{Block, Padding, Paragraph};
 
 use super::events::draw_last_events;
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::recording::FinalLogs;
+use crate::control::recording::LastWords;
 use crate::control::scaling::{CloneProgress, Deployment};
 use crate::control::worker::EventKind;
 use crate::model::cluster::{
@@ -253,9 +253,9 @@ impl<'a> Comparison<'a> {
     }
 
     /// Returns the final logs of a clone of the new version.
-    fn final_logs(&self) -> Option<&'a FinalLogs> {
+    fn final_logs(&self) -> Option<&'a LastWords> {
         let replay = &self.context.recorded?.replay;
-        let is_new = |words: &&FinalLogs| {
+        let is_new = |words: &&LastWords| {
             replay
                 .lane(DropletId(words.droplet))
                 .is_some_and(|lane| lane.droplet.version.as_ref() == Some(&self.new.name))

@@ -8,7 +8,7 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
 use super::{note, panel, wrap};
-use crate::control::recording::FinalLogs;
+use crate::control::recording::LastWords;
 use crate::io::live::{Gauge, LiveSample, format_bytes};
 use crate::io::logs::Severity;
 use crate::model::cluster::DropletId;
@@ -78,7 +78,7 @@ pub fn draw_moment(
 }
 
 /// Returns the end of the final logs. If that has no error, the last errors come before it.
-pub fn last_lines(words: &FinalLogs, rows: usize, context: &Context) -> Vec<Line<'static>> {
+pub fn last_lines(words: &LastWords, rows: usize, context: &Context) -> Vec<Line<'static>> {
     let theme = context.theme();
     let all: Vec<(&str, Severity)> = words.lines().map(|line| (line, Severity::of_text(line))).collect();
     let problem =

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crossterm::event::KeyCode;
-use dropscale::recording::{FinalLogs, LiveRecorder, Playback, read_live};
+use dropscale::recording::{LastWords, LiveRecorder, Playback, read_live};
 use dropscale::tui::RecordedPast;
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::task::Task;
@@ -26,7 +26,7 @@ fn night(droplets: usize, size: (u16, u16)) -> Screen {
     let mut recording = read(folder.path());
     let log = ["resizing upload 8841 (212 MB)", "Out of memory: Killed process 811", "error: <b>connect() failed</b>"];
     let log = log.map(|text| format!("2025-11-24T11:37:55+0000 {name} shop[811]: {text}")).into();
-    recording.last_words.push(FinalLogs {
+    recording.last_words.push(LastWords {
         base: None,
         at: now - 1325,
         droplet: lost.0,

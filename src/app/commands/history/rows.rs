@@ -138,7 +138,7 @@ pub fn steps(entries: &[HistoryEntry], style: Style) -> Vec<Vec<Cell>> {
         HistoryEntry::Scaling(entry) => vec![scaling_row(entry, style)],
         HistoryEntry::Release(release) => vec![release_row(release, style)],
         HistoryEntry::Problem(event, name) => vec![recorded_row(entry.at(), ["problem", name, &event.text], style)],
-        HistoryEntry::FinalLogs(words) => {
+        HistoryEntry::LastWords(words) => {
             let summary = words.summary();
             let lines = [summary.as_str()].into_iter().chain(words.lines());
             lines.map(|line| recorded_row(entry.at(), ["log", &words.name, line], style)).collect()

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 
 use jiff::Timestamp;
 
-use crate::control::recording::{FinalLogs, RecordedEvent};
+use crate::control::recording::{LastWords, RecordedEvent};
 use crate::control::scaling::OperationKind;
 use crate::control::worker::{Event, EventKind};
 use crate::model::cluster::DropletId;
@@ -42,7 +42,7 @@ pub fn all_events<'a>(context: &'a Context) -> Vec<Cow<'a, Event>> {
     all
 }
 
-fn as_event(words: &FinalLogs) -> RecordedEvent {
+fn as_event(words: &LastWords) -> RecordedEvent {
     RecordedEvent {
         at: words.at,
         level: Level::Warning,
