@@ -1,4 +1,4 @@
-//! What released versions of the library offered, and the program no longer uses. Released types cannot grow, so the program has its own
+//! The types and functions that only programs built on the library use. Released types cannot grow, so the program has its own
 //! inputs. The old ones are here, each with a conversion from old to new.
 //!
 //! Each module stands in for the program's module of the same name: it offers all of that, and replaces what has changed since.

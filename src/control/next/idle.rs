@@ -3,25 +3,25 @@
 use super::{Attempts, Delay, Next, Situation};
 use crate::model::cluster::{Member, Observation, OperationTag};
 
-/// Whoever waits for a clone that DigitalOcean has created continues with it within this many refreshes, even if reads are late.
+/// The machine that is adding a clone resumes that after its creation within this many refreshes, even if reads are late.
 const REFRESHES_TO_CONTINUE: u32 = 4;
 
 pub(super) fn next(situation: Situation<'_>, attempts: &Attempts) -> Next {
     let Situation { observation, spec, .. } = situation;
-    let awaited = awaited_clones(observation);
-    let ids = awaited.iter().map(|member| member.droplet.id).collect();
+    let pending = awaited_clones(observation);
+    let ids = pending.iter().map(|member| member.droplet.id).collect();
     let is_recent = attempts.quiet_for < spec.timing.poll * REFRESHES_TO_CONTINUE;
     match situation.wait_for_lock() {
         Some(wait) => wait,
-        None if awaited.iter().any(|member| member.is_being_created(observation.at)) => {
+        None if pending.iter().any(|member| member.is_being_created(observation.at)) => {
             Next::Wait(Delay::Creation(ids))
         }
-        None if !awaited.is_empty() && is_recent => Next::Wait(Delay::Continuation(ids)),
+        None if !pending.is_empty() && is_recent => Next::Wait(Delay::Continuation(ids)),
         None => Next::Done,
     }
 }
 
-/// Returns the new clones with which an operation is expected to continue. One holds no lock during a slow creation.
+/// Returns the pending clones that an operation will resume. It holds no lock during a slow creation.
 pub(crate) fn awaited_clones(observation: &Observation) -> Vec<&Member> {
     let is_autoscaling = observation.scaled_by().is_some() && observation.pause().is_none();
     let was_handed_over =

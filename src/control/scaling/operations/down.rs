@@ -61,7 +61,7 @@ impl OperationKind {
 }
 
 /// The first part of scaling down for workers, which leaves them to finish their jobs. Both parts are equal to the whole, since they are
-/// one operation for people. As statics, they can still be told apart.
+/// one operation for people. They are statics, so that their addresses identify them.
 static START_DRAINING: OperationKind = OperationKind { phases: &[Phase::Lock, Phase::Mark], ..*OperationKind::DOWN };
 
 /// The second part, after their last jobs.
