@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::symptom::{Sighting, Symptom};
 use crate::io::hook::FailedClone;
 use crate::io::live::StoredSample;
 use crate::io::logs::LastLines;
 use crate::model::cluster::{
-    Droplet, DropletId, DropletStatus, Health, Member, Observation, Role, Size, Timing, elapsed,
+    Droplet, DropletId, DropletStatus, Health, Member, Observation, ReleaseKind, ReleaseState, Role, Size, Timing,
+    elapsed,
 };
 use crate::model::findings::Level;
 
@@ -20,6 +22,8 @@ pub enum RecordedEntry {
     Droplet(RecordedDroplet),
     Seen(RecordedRefresh),
     Metrics { droplet: u64, at: i64, values: BTreeMap<String, f64> },
+    Traffic { at: i64, values: BTreeMap<String, f64> },
+    Release(RecordedRelease),
     Event(RecordedEvent),
     Live(u64, StoredSample),
     LastWords(LastWords),
@@ -99,6 +103,54 @@ pub struct RecordedRefresh {
     /// If the next one comes later than this, there is a gap.
     pub until: i64,
     pub droplets: BTreeMap<LaneState, Vec<u64>>,
+    /// Unknown in the recordings of 0.3.0.
+    #[serde(default)]
+    pub symptoms: Option<Vec<Sighting>>,
+}
+
+/// A release, which is recorded again when its result changes.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct RecordedRelease {
+    pub at: i64,
+    /// The snapshot that was asked for, and the one that users get.
+    pub version: String,
+    pub in_use: String,
+    pub result: ReleaseResult,
+    /// When that result was first seen.
+    pub decided_at: Option<i64>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ReleaseResult {
+    OnTrial,
+    Accepted,
+    Rejected,
+    /// A person has asked for the previous version.
+    RolledBack,
+}
+
+impl RecordedRelease {
+    /// Returns the last release. A repair changes no version.
+    pub(super) fn of(seen: &Observation) -> Option<Self> {
+        let (record, release) = (seen.release_record()?, seen.release.as_ref()?);
+        let result = match (record.kind, release.state) {
+            _ if record.has_failed() => ReleaseResult::Rejected,
+            (ReleaseKind::Repair, _) => return None,
+            (ReleaseKind::Cancel | ReleaseKind::Undo, _) | (_, ReleaseState::Rejected) => ReleaseResult::RolledBack,
+            (ReleaseKind::Release, ReleaseState::Trial) => ReleaseResult::OnTrial,
+            (ReleaseKind::Release, ReleaseState::Accepted) => ReleaseResult::Accepted,
+        };
+        // Its length is only known in minutes.
+        let latest = record.ended_at().map_or(i64::MAX, |end| end.as_second() + 60);
+        Some(Self {
+            at: record.at.as_second(),
+            version: seen.version_name(&record.version),
+            in_use: seen.version_name(&release.in_use),
+            result,
+            decided_at: (result != ReleaseResult::OnTrial).then(|| seen.at.as_second().min(latest)),
+        })
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -110,6 +162,18 @@ pub struct RecordedEvent {
     /// The kind of operation that has started, and its reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<(String, String)>,
+    /// The kind of operation that has ended, and its result.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended: Option<(String, String)>,
+    /// The anomaly that it reports.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub symptom: Option<Symptom>,
+}
+
+impl RecordedEvent {
+    pub(crate) fn new(at: i64, level: Level, droplet: Option<u64>, text: String) -> Self {
+        Self { at, level, text, droplet, operation: None, ended: None, symptom: None }
+    }
 }
 
 /// What was read from a failed clone before its removal.

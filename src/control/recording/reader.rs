@@ -6,7 +6,7 @@ use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::entry::{LastWords, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, time};
+use super::entry::{LastWords, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, RecordedRelease, time};
 use super::files::{self, RecordingKey};
 use super::owner::OwnDroplets;
 use crate::io::live::{LiveBatch, LiveSample, LiveUpdate, StoredSample};
@@ -24,7 +24,10 @@ pub(super) const DROPLET: &[u8] = br#"{"droplet":"#;
 pub(super) const FINAL_LOGS: &[u8] = br#"{"last_words":"#;
 
 /// The lines that only charts need.
-const FOR_CHARTS: [&[u8]; 2] = [br#"{"metrics":"#, br#"{"seen":"#];
+const FOR_CHARTS: &[u8] = br#"{"metrics":"#;
+
+/// The samples of each droplet, and those of the load balancer.
+type NewSamples = BTreeMap<(Option<u64>, Metric), Vec<Sample>>;
 
 /// What was recorded of a cluster, without the live samples.
 #[derive(Debug, Default)]
@@ -32,6 +35,10 @@ pub struct RecordedPeriod {
     pub droplets: BTreeMap<u64, RecordedDroplet>,
     pub(super) refreshes: BTreeMap<i64, RecordedRefresh>,
     pub(super) metrics: BTreeMap<(u64, Metric), Series>,
+    /// The metrics of the load balancer.
+    pub(super) traffic: BTreeMap<Metric, Series>,
+    /// By their start.
+    pub(super) releases: BTreeMap<i64, RecordedRelease>,
     /// Each with the run that has recorded it.
     pub events: Vec<(Arc<str>, RecordedEvent)>,
     pub last_words: Vec<LastWords>,
@@ -47,7 +54,7 @@ pub struct RecordedPeriod {
 }
 
 impl RecordedPeriod {
-    /// Returns one that only reads droplets, events and final logs.
+    /// Returns one that skips the metrics of droplets.
     pub(crate) fn without_charts() -> Self {
         Self { skips_charts: true, ..Self::default() }
     }
@@ -59,7 +66,7 @@ impl RecordedPeriod {
 
     /// Adds what is new in the hours of a period. Returns true if there was anything.
     pub fn read(&mut self, state_folder: &Path, key: RecordingKey, period: [i64; 2]) -> io::Result<bool> {
-        let (mut has_news, mut samples) = (false, BTreeMap::<(u64, Metric), Vec<Sample>>::new());
+        let (mut has_news, mut samples) = (false, NewSamples::new());
         let mut files = files::find(state_folder, key, period)?;
         if let Some(own) = &mut self.own {
             own.ids.extend(self.droplets.keys());
@@ -69,7 +76,7 @@ impl RecordedPeriod {
             self.oversized.extend(is_oversized(&file.path).then(|| file.path.clone()));
             let (start, run) = (self.offsets.get(&file.path).copied().unwrap_or(0), Arc::from(file.run));
             let end = read_lines(&file.path, start, |line| {
-                let is_skipped = self.skips_charts && FOR_CHARTS.iter().any(|start| line.starts_with(start));
+                let is_skipped = self.skips_charts && line.starts_with(FOR_CHARTS);
                 if !is_skipped && !line.starts_with(LIVE) {
                     self.add(line, &run, &mut samples);
                 }
@@ -77,27 +84,47 @@ impl RecordedPeriod {
             has_news |= end > start;
             self.offsets.insert(file.path, end);
         }
-        for (key, samples) in samples {
-            self.metrics.entry(key).or_default().merge(samples);
+        for ((droplet, metric), samples) in samples {
+            match droplet {
+                Some(id) => self.metrics.entry((id, metric)).or_default().merge(samples),
+                None => self.traffic.entry(metric).or_default().merge(samples),
+            };
         }
         Ok(has_news)
     }
 
-    fn add(&mut self, line: &[u8], run: &Arc<str>, samples: &mut BTreeMap<(u64, Metric), Vec<Sample>>) {
+    fn add(&mut self, line: &[u8], run: &Arc<str>, samples: &mut NewSamples) {
+        let mut add_samples = |droplet, at, values: BTreeMap<String, f64>| {
+            for (metric, value) in values.iter().filter_map(|(key, value)| Some((Metric::from_key(key)?, *value))) {
+                samples.entry((droplet, metric)).or_default().push(Sample { at: time(at), value });
+            }
+        };
         match serde_json::from_slice(line) {
             Ok(RecordedEntry::Droplet(droplet)) => _ = self.droplets.insert(droplet.id, droplet),
             Ok(RecordedEntry::Seen(refresh)) => _ = self.refreshes.insert(refresh.at, refresh),
-            Ok(RecordedEntry::Metrics { droplet, at, values }) => {
-                for (metric, value) in values.iter().filter_map(|(key, value)| Some((Metric::from_key(key)?, *value))) {
-                    samples.entry((droplet, metric)).or_default().push(Sample { at: time(at), value });
-                }
-            }
+            Ok(RecordedEntry::Metrics { droplet, at, values }) => add_samples(Some(droplet), at, values),
+            Ok(RecordedEntry::Traffic { at, values }) => add_samples(None, at, values),
+            Ok(RecordedEntry::Release(release)) => self.add_release(release),
             Ok(RecordedEntry::Event(event)) => self.events.push((Arc::clone(run), event)),
             Ok(RecordedEntry::LastWords(words)) => self.last_words.push(words),
             Ok(RecordedEntry::Live(..)) => {}
             // A later version may have written it.
             Err(error) if error.is_data() => {}
             Err(_) => self.damaged += 1,
+        }
+    }
+
+    /// Keeps the last result, with the time of the process that saw it first.
+    fn add_release(&mut self, release: RecordedRelease) {
+        let is_better = |known: &RecordedRelease| {
+            if known.result == release.result {
+                release.decided_at < known.decided_at
+            } else {
+                release.decided_at > known.decided_at
+            }
+        };
+        if self.releases.get(&release.at).is_none_or(is_better) {
+            self.releases.insert(release.at, release);
         }
     }
 

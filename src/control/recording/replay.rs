@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-use super::RecordedPeriod;
 use super::entry::{LaneState, LastWords, RecordedDroplet, RecordedEvent, time};
+use super::{RecordedPeriod, traffic};
 use crate::control::worker::PastMetrics;
 use crate::model::cluster::{DropletId, Metric, Sample, Scope, Series};
 use crate::util::sort::Sort;
@@ -22,6 +22,8 @@ pub struct Playback {
     pub covered: Vec<[Timestamp; 2]>,
     /// The means over all droplets, if any was deleted.
     pub means: BTreeMap<Metric, Series>,
+    /// The errors, the response time and all requests of the load balancer.
+    pub traffic: BTreeMap<Metric, Series>,
     /// Those of other processes, the oldest first.
     pub events: Vec<RecordedEvent>,
     /// The oldest first.
@@ -55,11 +57,19 @@ impl Playback {
         let has_deleted = lanes.iter().any(|lane| lane.gone_by.is_some());
         let metrics = history.cluster.iter().filter(|(metric, _)| has_deleted && metric.scope() == Scope::Droplet);
         let means = metrics.map(|(metric, series)| (*metric, mean(*metric, series, recording, history))).collect();
-        Self { lanes, covered, means, events: recording.events_without(own_run), last_words }
+        let traffic = traffic::combine(recording, history);
+        Self { lanes, covered, means, traffic, events: recording.events_without(own_run), last_words }
     }
 
     pub fn covers(&self, at: Timestamp) -> bool {
         self.covered.get(self.covered.partition_point(|[_, end]| *end < at)).is_some_and(|[start, _]| *start <= at)
+    }
+
+    /// Returns how many seconds of a period no process has recorded.
+    pub(crate) fn unrecorded_s(&self, [from, to]: [i64; 2]) -> i64 {
+        let later = &self.covered[self.covered.partition_point(|[_, end]| end.as_second() < from)..];
+        let parts = later.iter().map(|part| part.map(Timestamp::as_second)).take_while(|[start, _]| *start < to);
+        to - from - parts.map(|[start, end]| end.min(to) - start.max(from)).sum::<i64>()
     }
 
     pub fn lane(&self, id: DropletId) -> Option<&Lane> {

@@ -9,6 +9,7 @@ use tokio::sync::watch;
 
 use super::Recorder;
 use super::entry::{RecordedEntry, RecordedEvent};
+use super::symptom::Symptom;
 use super::writer::Entries;
 use crate::control::worker::{AppState, ClusterState, Event, EventKind};
 use crate::io::cloud::Clock;
@@ -123,7 +124,10 @@ impl LiveRecorder {
         let was_reported = std::mem::replace(&mut self.has_unreadable_droplet, first.is_some());
         let (droplet, error) = first.filter(|_| !was_reported)?;
         let text = format!("The programs of {} are not recorded: {error}", droplet.name);
-        Some(event(batch.second, Level::Warning, droplet.id, text))
+        Some((
+            batch.second,
+            RecordedEntry::Event(RecordedEvent::new(batch.second, Level::Warning, Some(droplet.id.0), text)),
+        ))
     }
 
     fn add_anomalies(&mut self, cluster: &ClusterState, entries: &mut Entries) -> bool {
@@ -133,7 +137,12 @@ impl LiveRecorder {
             let name = self.timeline.tracks.get(&id).map_or("", |track| &track.member.droplet.name);
             let text = format!("{name}: {anomaly}");
             if self.odd.insert((id, discriminant(&anomaly)), (now, text.clone())).is_none() {
-                entries.push(event(now, if anomaly.is_severe() { Level::Error } else { Level::Warning }, id, text));
+                let level = if anomaly.is_severe() { Level::Error } else { Level::Warning };
+                let event = RecordedEvent::new(now, level, Some(id.0), text);
+                entries.push((
+                    now,
+                    RecordedEntry::Event(RecordedEvent { symptom: Symptom::of_anomaly(&anomaly), ..event }),
+                ));
             }
         }
         entries.len() > count
@@ -164,8 +173,4 @@ impl LiveRecorder {
 fn matters(event: &Event) -> bool {
     event.level() >= Level::Warning
         || matches!(event.kind, EventKind::OperationStarted { .. } | EventKind::OperationEnded { .. })
-}
-
-fn event(at: i64, level: Level, droplet: DropletId, text: String) -> (i64, RecordedEntry) {
-    (at, RecordedEntry::Event(RecordedEvent { at, level, text, droplet: Some(droplet.0), operation: None }))
 }

@@ -1,4 +1,4 @@
-//! Records what the worker publishes anyway: the droplets, their metrics, and the events.
+//! Records what the worker publishes anyway: the droplets, their metrics, the traffic, releases and events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,11 +6,12 @@ use std::sync::Arc;
 use tokio::sync::watch;
 
 use super::Recorder;
-use super::entry::{LaneState, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh};
+use super::entry::{LaneState, RecordedDroplet, RecordedEntry, RecordedEvent, RecordedRefresh, RecordedRelease};
 use super::files::HOUR_S;
 use super::writer::Entries;
+use super::{symptom, traffic};
 use crate::control::worker::{AppState, ClusterState, EventKind, PastMetrics};
-use crate::model::cluster::{DropletId, Metric, Observation};
+use crate::model::cluster::{DropletId, Metric, Observation, Sample, elapsed};
 
 /// A cluster that has not changed is noted this often.
 const REFRESH_INTERVAL_S: i64 = 120;
@@ -35,6 +36,9 @@ pub struct StateRecorder {
     history: Arc<PastMetrics>,
     /// The first and the last recorded sample of each series. A longer range of the charts adds older ones.
     samples: BTreeMap<(DropletId, Metric), [i64; 2]>,
+    /// The last recorded sample of each metric of the load balancer.
+    traffic: BTreeMap<Metric, i64>,
+    release: Option<RecordedRelease>,
     /// The hours whose file describes a droplet.
     described: BTreeSet<(i64, u64)>,
     next_event: u64,
@@ -47,14 +51,16 @@ impl StateRecorder {
         let Some(seen) = cluster.observation.as_deref() else { return };
         if std::mem::replace(&mut self.lost_batches, recorder.lost_batches()) != self.lost_batches {
             // Without its description, nothing is shown of a droplet.
-            (self.described, self.refresh) = (BTreeSet::new(), None);
+            (self.described, self.refresh, self.release) = (BTreeSet::new(), None, None);
         }
         let mut entries = Entries::new();
         self.add_refresh(cluster, seen, &mut entries);
         if !Arc::ptr_eq(&self.history, &cluster.history) {
             self.history = Arc::clone(&cluster.history);
             self.add_metrics(seen, &mut entries);
+            self.add_traffic(cluster, &mut entries);
         }
+        self.add_release(seen, &mut entries);
         self.add_events(cluster, &mut entries);
         let now = seen.at.as_second();
         self.described = self.described.split_off(&(now.div_euclid(HOUR_S) - 1, 0));
@@ -73,18 +79,16 @@ impl StateRecorder {
         for member in &seen.members {
             droplets.entry(LaneState::of(member, &cluster.spec.timing, seen)).or_default().push(member.droplet.id.0);
         }
-        if self
-            .refresh
-            .as_ref()
-            .is_some_and(|last| last.droplets == droplets && (at - last.at).abs() < REFRESH_INTERVAL_S)
-        {
+        let symptoms = Some(symptom::sightings(cluster));
+        let is_same = |last: &RecordedRefresh| last.droplets == droplets && last.symptoms == symptoms;
+        if self.refresh.as_ref().is_some_and(|last| is_same(last) && (at - last.at).abs() < REFRESH_INTERVAL_S) {
             return;
         }
         for member in &seen.members {
             self.describe(member.droplet.id, at, seen, entries);
         }
         let interval = cluster.next_refresh.map_or(0, |next| next.as_second() - at).max(30);
-        let refresh = RecordedRefresh { at, until: at + REFRESH_INTERVAL_S + 2 * interval, droplets };
+        let refresh = RecordedRefresh { at, until: at + REFRESH_INTERVAL_S + 2 * interval, droplets, symptoms };
         entries.push((at, RecordedEntry::Seen(refresh.clone())));
         self.refresh = Some(refresh);
     }
@@ -98,8 +102,9 @@ impl StateRecorder {
                 let (Some(first), Some(last)) = (series.samples().first(), series.last()) else { continue };
                 let [from, to] = self.samples.entry((*id, *metric)).or_insert([i64::MAX, i64::MIN]);
                 for sample in series.samples().iter().filter(|it| !(*from..=*to).contains(&it.at.as_second())) {
-                    let value = (sample.value * 100.0).round() / 100.0;
-                    new.entry(sample.at.as_second()).or_default().insert(metric.key().to_owned(), value);
+                    new.entry(sample.at.as_second())
+                        .or_default()
+                        .insert(metric.key().to_owned(), rounded(sample.value));
                 }
                 (*from, *to) = (first.at.as_second().min(*from), last.at.as_second().max(*to));
             }
@@ -110,28 +115,55 @@ impl StateRecorder {
         }
     }
 
+    fn add_traffic(&mut self, cluster: &ClusterState, entries: &mut Entries) {
+        let mut new = BTreeMap::<i64, BTreeMap<String, f64>>::new();
+        for (metric, series) in traffic::of_history(&cluster.history) {
+            let last = self.traffic.entry(metric).or_insert(i64::MIN);
+            // The samples of a long period are means, which would hide the peaks that another process has recorded.
+            let is_fine = |pair: &&[Sample]| elapsed(pair[0].at, pair[1].at) <= cluster.policy.metrics_step * 2;
+            for sample in series.samples().windows(2).filter(is_fine).flatten() {
+                if sample.at.as_second() > *last {
+                    *last = sample.at.as_second();
+                    new.entry(*last).or_default().insert(metric.key().to_owned(), rounded(sample.value));
+                }
+            }
+        }
+        entries.extend(new.into_iter().map(|(at, values)| (at, RecordedEntry::Traffic { at, values })));
+    }
+
+    fn add_release(&mut self, seen: &Observation, entries: &mut Entries) {
+        let Some(release) = RecordedRelease::of(seen) else { return };
+        if self.release.as_ref().is_none_or(|last| (last.at, last.result) != (release.at, release.result)) {
+            // In the file of its own time, an old release expires like everything else.
+            entries.push((release.decided_at.unwrap_or(release.at), RecordedEntry::Release(release.clone())));
+            self.release = Some(release);
+        }
+    }
+
     fn add_events(&mut self, cluster: &ClusterState, entries: &mut Entries) {
         for event in &cluster.events[cluster.events.partition_point(|event| event.id < self.next_event)..] {
             self.next_event = event.id + 1;
-            let operation = match &event.kind {
-                EventKind::OperationStarted { kind, reason, .. } => Some((kind.key.to_owned(), reason.clone())),
+            let (at, droplet) = (event.at.as_second(), event.kind.droplet().map(|id| id.0));
+            let mut recorded = RecordedEvent::new(at, event.level(), droplet, event.text());
+            match &event.kind {
+                EventKind::OperationStarted { kind, reason, .. } => {
+                    recorded.operation = Some((kind.key.to_owned(), reason.clone()));
+                }
+                // The others have no event for their start.
+                EventKind::OperationEnded { kind, outcome, .. } if !kind.is_of_release() && !kind.is_of_pause() => {
+                    recorded.ended = Some((kind.key.to_owned(), outcome.text().to_owned()));
+                }
                 // These are about the process, not about the cluster.
                 EventKind::Autoscaling { .. }
                 | EventKind::AutoscalingRefused(_)
                 | EventKind::Recommendation { is_autoscaling: false, .. } => continue,
-                _ => None,
-            };
-            let (at, droplet) = (event.at.as_second(), event.kind.droplet().map(|id| id.0));
-            entries.push((
-                at,
-                RecordedEntry::Event(RecordedEvent {
-                    at,
-                    level: event.level(),
-                    text: event.text(),
-                    droplet,
-                    operation,
-                }),
-            ));
+                _ => {}
+            }
+            entries.push((at, RecordedEntry::Event(recorded)));
         }
     }
+}
+
+fn rounded(value: f64) -> f64 {
+    (value * 100.0).round() / 100.0
 }

@@ -87,6 +87,11 @@ impl OperationKind {
     pub fn find(key: &str) -> Option<&'static Self> {
         Self::ALL.into_iter().find(|kind| kind.key == key)
     }
+
+    /// Also finds the kinds that were added later.
+    pub(crate) fn find_any(key: &str) -> Option<&'static Self> {
+        Self::find(key).or_else(|| [Self::REBOOT, Self::POWER_CYCLE].into_iter().find(|kind| kind.key == key))
+    }
 }
 
 impl Change {
