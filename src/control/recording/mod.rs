@@ -3,14 +3,18 @@
 //! `entry` is the format, `files` says where it is and for how long, and `writer` appends to it from its own thread. `watch` turns
 //! the worker's state into entries, `sampling` adds live samples, and `final_logs` the logs of failed clones. `reader` collects
 //! the entries of a period, `owner` leaves out those of other accounts, and `replay` arranges them for the screen.
+//! `symptom` and `traffic` are what `incident` needs to tell what happened.
 
 mod entry;
 mod files;
 mod final_logs;
+mod incident;
 mod owner;
 mod reader;
 mod replay;
 mod sampling;
+mod symptom;
+mod traffic;
 mod watch;
 mod writer;
 
@@ -18,8 +22,10 @@ pub use entry::{LaneState, LastWords, RecordedDroplet, RecordedEvent};
 pub(crate) use files::count_accounts;
 pub use files::{RecordingKey, RecordingLimits};
 pub(crate) use final_logs::FinalLogsHooks;
+pub use incident::{Incident, IncidentStep, find_incidents};
 pub use reader::{RecordedPeriod, read_live};
 pub use replay::{Lane, Playback};
 pub use sampling::{LiveRecorder, RecentAnomalies, record_live};
+pub use symptom::Symptom;
 pub use watch::{StateRecorder, record_state};
 pub use writer::Recorder;

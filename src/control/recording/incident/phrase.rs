@@ -1,0 +1,137 @@
+//! The words for episodes.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::Evidence;
+use super::episode::{Ending, Episode, EpisodeKind};
+use crate::control::recording::entry::{ReleaseResult, time};
+use crate::control::recording::symptom::Symptom;
+use crate::model::cluster::{format_duration, plural, short_list};
+use crate::util::text::{capitalize, clean};
+
+/// More droplets are counted instead of named.
+const MAX_NAMES: usize = 3;
+
+/// A part of a sentence.
+#[derive(Debug, Clone)]
+pub struct Phrase {
+    pub text: String,
+    /// A name keeps its case at the start of a sentence.
+    starts_with_name: bool,
+}
+
+impl Phrase {
+    pub fn plain(text: String) -> Self {
+        Self { text, starts_with_name: false }
+    }
+
+    fn named(text: String) -> Self {
+        Self { text, starts_with_name: true }
+    }
+
+    /// Returns it as the start of a sentence.
+    pub fn sentence(&self) -> String {
+        clean(&if self.starts_with_name { self.text.clone() } else { capitalize(&self.text) }).into_owned()
+    }
+
+    pub fn with(self, rest: &str) -> Self {
+        Self { text: format!("{} {rest}", self.text), ..self }
+    }
+}
+
+/// Rounds to what the samples can tell.
+pub fn length(seconds: i64) -> String {
+    match usize::try_from(seconds).unwrap_or(0) {
+        seconds @ ..90 => plural(seconds.max(1), "second"),
+        seconds @ ..7200 => plural((seconds + 30) / 60, "minute"),
+        seconds => format_duration(Duration::from_mins(seconds as u64 / 60)),
+    }
+}
+
+/// Says how long something lasted, as far as that is known.
+pub fn for_how_long(seconds: i64, ending: Ending) -> String {
+    match ending {
+        Ending::Seen => format!("for {}", length(seconds)),
+        Ending::Unknown => format!("for at least {}", length(seconds)),
+        Ending::Ongoing => format!("for {} so far", length(seconds)),
+    }
+}
+
+pub fn percent(value: f64) -> String {
+    if value < 9.95 && (value - value.round()).abs() >= 0.05 { format!("{value:.1}%") } else { format!("{value:.0}%") }
+}
+
+/// Names a few droplets, and counts more.
+pub fn names(names: &[String]) -> Phrase {
+    match names {
+        [first, second] => Phrase::named(format!("{first} and {second}")),
+        _ if names.len() <= MAX_NAMES => Phrase::named(short_list(names, String::clone)),
+        _ => Phrase::plain(plural(names.len(), "droplet")),
+    }
+}
+
+/// Returns the droplets of some episodes, and their number.
+pub fn droplets(evidence: &Evidence, episodes: &[&Episode]) -> (Phrase, usize) {
+    let ids: BTreeSet<u64> = episodes.iter().filter_map(|it| it.droplet).collect();
+    let at = time(episodes.first().map_or(0, |it| it.start));
+    let is_all = || {
+        let mut lanes = evidence
+            .lanes
+            .values()
+            .filter(|it| time(it.droplet.created_at) <= at && it.gone_by.is_none_or(|gone| gone > at));
+        lanes.all(|lane| ids.contains(&lane.droplet.id))
+    };
+    let phrase = if ids.len() > 2 && is_all() {
+        Phrase::plain(format!("all {} droplets", ids.len()))
+    } else {
+        names(&ids.iter().map(|id| evidence.name(*id)).collect::<Vec<_>>())
+    };
+    (phrase, ids.len())
+}
+
+/// Describes the start of some episodes of one kind.
+pub fn what_happened(evidence: &Evidence, episodes: &[&Episode]) -> Option<Phrase> {
+    let (who, count) = droplets(evidence, episodes);
+    let symptom = match &episodes.first()?.kind {
+        EpisodeKind::Symptom(symptom) => symptom,
+        EpisodeKind::Errors { .. } => return None,
+        EpisodeKind::FailedOperation(kind) => {
+            return Some(Phrase::plain(format!("a {} failed", kind.name.to_lowercase())));
+        }
+        EpisodeKind::Release(release) if release.result == ReleaseResult::RolledBack => {
+            return Some(Phrase::plain(format!("someone rolled back to {}", release.in_use)));
+        }
+        EpisodeKind::Release(release) => {
+            return Some(Phrase::plain(format!("the release of {} started", release.version)));
+        }
+    };
+    Some(match symptom {
+        Symptom::Unhealthy => {
+            who.with(if count > 1 { "failed their health checks" } else { "failed its health check" })
+        }
+        Symptom::Off => who.with("went off"),
+        Symptom::DiskFull => who.with("had a nearly full disk"),
+        Symptom::OutOfMemory => who.with("ran out of memory"),
+        Symptom::StolenCpu => who.with("lost CPU time to the host"),
+        Symptom::Runaway { program } => Phrase::named(format!("{program} ran away with the CPU on {}", who.text)),
+        Symptom::LowMemory { program } => who.with(&format!("ran low on memory, with {program} using the most")),
+        Symptom::AtMaximum { droplets } => {
+            Phrase::plain(format!("autoscaling hit the maximum of {}", plural(*droplets, "droplet")))
+        }
+        Symptom::AtSpendingLimit => Phrase::plain("autoscaling hit the spending limit".to_owned()),
+        Symptom::ErrorWarning | Symptom::Unknown => return None,
+    })
+}
+
+/// Groups the episodes that one phrase can describe, in the order of the first one.
+pub fn by_kind<'a>(episodes: impl IntoIterator<Item = &'a Episode>) -> Vec<Vec<&'a Episode>> {
+    let mut groups: Vec<Vec<&Episode>> = Vec::new();
+    for episode in episodes.into_iter().filter(|it| !matches!(it.kind, EpisodeKind::Errors { .. })) {
+        match groups.iter_mut().find(|group| group[0].kind == episode.kind) {
+            Some(group) => group.push(episode),
+            None => groups.push(vec![episode]),
+        }
+    }
+    groups
+}
