@@ -79,6 +79,22 @@ pub fn fit(text: &str, width: usize) -> String {
     if width == 0 { start } else { start + "…" }
 }
 
+/// Breaks a text between words. A word that is longer than a line stays whole.
+pub fn wrap_words(text: &str, width: usize) -> Vec<String> {
+    let (mut lines, mut used) = (Vec::<String>::new(), 0);
+    for word in text.split(' ') {
+        used += word.width() + 1;
+        match lines.last_mut().filter(|_| used <= width.saturating_add(1)) {
+            Some(line) => line.extend([" ", word]),
+            None => {
+                used = word.width() + 1;
+                lines.push(word.to_owned());
+            }
+        }
+    }
+    lines
+}
+
 /// Returns a name in at most `width` columns. Names differ at their end, so the middle is left out.
 pub fn fit_name(name: &str, width: usize) -> String {
     let name = clean(name);

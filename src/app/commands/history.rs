@@ -2,6 +2,7 @@
 
 mod own;
 mod rows;
+mod summary;
 mod workers;
 
 use std::collections::{BTreeSet, HashMap};
@@ -21,13 +22,14 @@ use self::own::Identity;
 use self::workers::LaterDeletions;
 use super::find::find_start;
 use super::text::TextTable;
-use crate::app::program::console::Console;
+use crate::app::program::console::{Console, Style};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::{Global, OutputFormat};
 use crate::config::{self, Config, Environment, When};
 use crate::control::journal::{self, Record, RecordKind, SERVICE_FOLDER, Tail};
 use crate::control::observe::{ClusterObserver, MetricSelection};
-use crate::control::recording::{LastWords, RecordedEvent, RecordedPeriod};
+use crate::control::recording::{Incident, LastWords, Playback, RecordedEvent, RecordedPeriod, find_incidents};
+use crate::control::worker::PastMetrics;
 use crate::io::cloud::digitalocean::{Client, ClientOptions};
 use crate::io::cloud::{CloudError, CloudErrorKind, DropletAction, DynCloud};
 use crate::io::hook::Processes;
@@ -44,7 +46,7 @@ pub struct HistoryArgs {
     /// Only show the latest entries
     #[arg(long, value_name = "NUMBER")]
     pub limit: Option<usize>,
-    /// Show each step of an operation
+    /// Show each step of an operation, incidents, and the last log lines of failed clones
     #[arg(long)]
     pub details: bool,
     /// Continue with new steps that are recorded on this machine
@@ -54,6 +56,8 @@ pub struct HistoryArgs {
 
 /// The timeout for each part that is read from the cloud.
 const CLOUD_TIMEOUT: Duration = Duration::from_secs(15);
+
+const USUAL_WIDTH: usize = 140;
 
 /// How often `--follow` reads the journal.
 const FOLLOW_INTERVAL: Duration = Duration::from_secs(1);
@@ -80,6 +84,7 @@ enum HistoryEntry {
     Release(Box<PastRelease>),
     /// A problem that was recorded, and the name of its droplet.
     Problem(RecordedEvent, String),
+    Incident(Box<Incident>),
     LastWords(LastWords),
 }
 
@@ -115,6 +120,10 @@ pub async fn run(
     let recorded = config.as_ref().ok().filter(|_| args.details);
     let recorded =
         recorded.map(|it| identity.read_recording(&folder, it, start.map_or(0, Timestamp::as_second), console));
+    let incidents = recorded.as_ref().zip(config.as_ref().ok()).map(|(recording, config)| {
+        let playback = Playback::new(recording, &PastMetrics::default(), "");
+        find_incidents(recording, &playback, &config.cluster().policy, Timestamp::now())
+    });
     let mut later_deletions = LaterDeletions::default();
     let mut select = |mut records: Vec<Record>| {
         records.retain(|it| is_wanted(it) && identity.may_show(it) && (args.details || !it.has_output()));
@@ -122,12 +131,12 @@ pub async fn run(
         records
     };
     let mut printer = HistoryPrinter {
-        table: TextTable::new(&["TIME", "WHAT", "DROPLET", "RESULT", "REASON", "BY"]).fitted("REASON", &["BY"]),
+        table: TextTable::new(&["TIME", "WHAT", "DROPLET", "RESULT", "REASON", "BY"]).wrapped("REASON", &["BY"]),
         is_detailed: args.details || args.follow,
         existing: cloud.droplets.as_ref().map(|droplets| droplets.keys().map(|id| id.0).collect()),
         console,
     };
-    let mut entries = merge(select(records), recorded.unwrap_or_default(), cloud);
+    let mut entries = merge(select(records), recorded.unwrap_or_default(), incidents.unwrap_or_default(), cloud);
     entries.retain(|entry| Some(entry.at()) >= start);
     if entries.is_empty() && !args.follow && console.format == OutputFormat::Text {
         console.print("No history yet.\n")?;
@@ -164,7 +173,11 @@ impl HistoryPrinter {
         for row in last(&rows, limit) {
             self.table.row(row.clone());
         }
-        console.print_next(&self.table.render_new(style))
+        // A pipe has no width, but whoever reads it has.
+        let style = Style { width: style.width.or(Some(USUAL_WIDTH)), ..style };
+        let since = last(entries, limit).first().map(HistoryEntry::at).filter(|_| limit.is_some());
+        let shown = entries.iter().filter(|entry| Some(entry.at()) >= since && limit != Some(0));
+        console.print_next(&(self.table.render_new(style) + &summary::incidents_and_logs(shown, style)))
     }
 }
 
@@ -261,7 +274,12 @@ fn or_nothing<T: Default>(part: Result<T, Failure>, shown: &str, console: Consol
 }
 
 /// Merges records and the actions on the cluster's droplets, oldest first.
-fn merge(records: Vec<Record>, recording: RecordedPeriod, cloud: CloudHistory) -> Vec<HistoryEntry> {
+fn merge(
+    records: Vec<Record>,
+    recording: RecordedPeriod,
+    incidents: Vec<Incident>,
+    cloud: CloudHistory,
+) -> Vec<HistoryEntry> {
     let mut names = cloud.droplets.unwrap_or_default();
     // The journal also knows droplets that were deleted.
     names.extend(records.iter().filter_map(|r| Some((DropletId(r.droplet?), r.droplet_name.clone()?))));
@@ -285,6 +303,7 @@ fn merge(records: Vec<Record>, recording: RecordedPeriod, cloud: CloudHistory) -
         let name = event.droplet.and_then(|id| names.get(&DropletId(id))).cloned().unwrap_or_default();
         entries.push(HistoryEntry::Problem(event, name));
     }
+    entries.extend(incidents.into_iter().map(Box::new).map(HistoryEntry::Incident));
     entries.extend(recording.last_words.into_iter().map(HistoryEntry::LastWords));
     entries.stable_sort_by_key(HistoryEntry::at);
     entries
@@ -297,6 +316,7 @@ impl HistoryEntry {
             Self::Action(action, _) => action.started_at,
             Self::Scaling(entry) => entry.at,
             Self::Release(release) => release.record.at,
+            Self::Incident(incident) => incident.at,
             Self::Problem(RecordedEvent { at, .. }, _) | Self::LastWords(LastWords { at, .. }) => {
                 Timestamp::from_second(*at).unwrap_or_default()
             }
@@ -325,6 +345,10 @@ impl HistoryEntry {
             Self::LastWords(words) => json!({
                 "source": "recording", "at": self.at(), "droplet": words.droplet, "droplet_name": words.name, "text": words.summary(),
                 "log": words.log, "cloud_init": words.cloud_init,
+            }),
+            Self::Incident(incident) => json!({
+                "source": "incident", "at": incident.at, "level": incident.level, "text": incident.headline(), "droplets": incident.droplets,
+                "is_ongoing": incident.is_ongoing,
             }),
             Self::Scaling(entry) => json!({ "source": "log", "at": entry.at, "scaling": entry }),
             Self::Release(release) => json!({ "source": "release", "at": release.record.at, "release": release }),

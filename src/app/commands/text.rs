@@ -19,13 +19,16 @@ use crate::model::cluster::{
 use crate::model::findings::{Level, group_findings};
 use crate::model::policy::{Decision, Policy, Rule, ScalingAction, Vote};
 use crate::model::release::{NextStep, ReleaseProgress};
-use crate::util::text::{fit, fit_name};
+use crate::util::text::{fit, fit_name, wrap_words};
 
 /// A cell of a table, with its colour.
 pub type Cell = (String, Option<Ink>);
 
 /// The narrowest column after it was shortened.
 const MIN_WIDTH: usize = 8;
+
+/// Optional columns stay as long as they leave this much room for a text that is wrapped.
+const MIN_WRAPPED_WIDTH: usize = 40;
 
 /// The space after a column.
 const SPACING: usize = 2;
@@ -37,6 +40,8 @@ pub struct TextTable {
     flexible: &'static str,
     /// The titles of the columns that are left out before that.
     optional: &'static [&'static str],
+    /// Whether the text of the flexible column continues in the next line instead.
+    wraps: bool,
     /// How many rows [`Self::render_new`] has returned.
     rendered: usize,
 }
@@ -48,6 +53,7 @@ impl TextTable {
             rendered: 0,
             flexible: "",
             optional: &[],
+            wraps: false,
         }
     }
 
@@ -55,6 +61,12 @@ impl TextTable {
     #[must_use]
     pub fn fitted(self, flexible: &'static str, optional: &'static [&'static str]) -> Self {
         Self { flexible, optional, ..self }
+    }
+
+    /// Like [`Self::fitted`], but no text of the flexible column is lost.
+    #[must_use]
+    pub fn wrapped(self, flexible: &'static str, optional: &'static [&'static str]) -> Self {
+        Self { wraps: true, ..self.fitted(flexible, optional) }
     }
 
     /// Leaves out a column.
@@ -89,7 +101,7 @@ impl TextTable {
             self.fit(&mut widths, limit);
         }
         let mut text = String::new();
-        for row in &self.rows[first..] {
+        for row in self.rows[first..].iter().flat_map(|row| self.lines_of(row, &widths)) {
             let mut line = String::new();
             for ((cell, ink), width) in row.iter().zip(&widths).filter(|(_, width)| **width > 0) {
                 let cell = if cell.width() > *width { shorten(cell, *width, style) } else { cell.clone() };
@@ -104,6 +116,19 @@ impl TextTable {
 }
 
 impl TextTable {
+    fn lines_of(&self, row: &[Cell], widths: &[usize]) -> Vec<Vec<Cell>> {
+        let column = self.rows[0].iter().position(|(name, _)| name == self.flexible).filter(|_| self.wraps);
+        let Some((column, (text, ink))) = column.and_then(|column| Some((column, row.get(column)?))) else {
+            return vec![row.to_vec()];
+        };
+        let line = |(index, part)| {
+            let mut cells = if index == 0 { row.to_vec() } else { vec![plain(""); column + 1] };
+            cells[column] = (part, *ink);
+            cells
+        };
+        wrap_words(text, widths[column]).into_iter().enumerate().map(line).collect()
+    }
+
     /// Makes the columns fit. The width of those that are left out becomes 0.
     fn fit(&self, widths: &mut [usize], limit: usize) {
         let excess = |widths: &[usize]| {
@@ -111,8 +136,10 @@ impl TextTable {
             used.saturating_sub(limit + SPACING)
         };
         let column = |title: &str| self.rows[0].iter().position(|(name, _)| name == title);
+        let flexible = column(self.flexible).filter(|_| self.wraps);
+        let spare = flexible.map_or(0, |column| widths[column].saturating_sub(MIN_WRAPPED_WIDTH));
         for title in self.optional {
-            if excess(widths) > 0
+            if excess(widths) > spare
                 && let Some(column) = column(title)
             {
                 widths[column] = 0;

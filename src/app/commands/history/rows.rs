@@ -16,6 +16,10 @@ use crate::io::cloud::{ActionStatus, DropletAction};
 use crate::model::cluster::{DropletId, ScalingRecord, elapsed, format_duration};
 use crate::model::release::PastRelease;
 use crate::util::sort::Sort;
+use crate::util::text::fit_name;
+
+/// One scale-up can add dozens of droplets.
+const MAX_NAMES_WIDTH: usize = 24;
 
 struct RecordedOperation<'a> {
     first: &'a Record,
@@ -138,17 +142,17 @@ pub fn steps(entries: &[HistoryEntry], style: Style) -> Vec<Vec<Cell>> {
         HistoryEntry::Scaling(entry) => vec![scaling_row(entry, style)],
         HistoryEntry::Release(release) => vec![release_row(release, style)],
         HistoryEntry::Problem(event, name) => vec![recorded_row(entry.at(), ["problem", name, &event.text], style)],
-        HistoryEntry::LastWords(words) => {
-            let summary = words.summary();
-            let lines = [summary.as_str()].into_iter().chain(words.lines());
-            lines.map(|line| recorded_row(entry.at(), ["log", &words.name, line], style)).collect()
-        }
+        HistoryEntry::Incident(_) | HistoryEntry::LastWords(_) => Vec::new(),
     };
     entries.iter().flat_map(rows).collect()
 }
 
+pub fn format_time(at: Timestamp) -> String {
+    at.strftime("%Y-%m-%d %H:%M:%SZ").to_string()
+}
+
 fn time(at: Timestamp) -> Cell {
-    plain(at.strftime("%Y-%m-%d %H:%M:%SZ").to_string())
+    plain(format_time(at))
 }
 
 fn operation_row(operation: &RecordedOperation, style: Style) -> Vec<Cell> {
@@ -158,41 +162,48 @@ fn operation_row(operation: &RecordedOperation, style: Style) -> Vec<Cell> {
     if last.event != RecordKind::Ended {
         let phase = last.phase.as_deref().unwrap_or("unknown phase");
         row[3] = (safe(&format!("unfinished: {phase}"), style), Some(Ink::Warning));
+        row[4] = plain(safe(last.reason.as_deref().unwrap_or_default(), style));
     } else if draining > 0 && operation.is_done() {
         row[3] = plain("left to drain");
     }
     row
 }
 
+/// The result is a word or two. Whatever explains it goes into the column of the reason, which can take several lines.
 fn step(record: &Record, style: Style) -> Vec<Cell> {
     let text = |text: &Option<String>| text.clone().unwrap_or_default();
-    let (result, ink) = match record.event {
-        RecordKind::Evaluation => (text(&record.text), Some(Ink::Strong)),
-        RecordKind::PhaseBegun | RecordKind::PhaseEnded => (text(&record.phase), None),
-        RecordKind::Note => (format!("{}: {}", text(&record.phase), text(&record.text)), Some(Ink::Warning)),
+    let (own, reason) = (text(&record.text), text(&record.reason));
+    let (result, ink, reason) = match record.event {
+        RecordKind::Evaluation => ("decided".to_owned(), Some(Ink::Strong), own),
+        RecordKind::PhaseBegun | RecordKind::PhaseEnded => (text(&record.phase), None, String::new()),
+        RecordKind::Note => (text(&record.phase), Some(Ink::Warning), own),
         RecordKind::Ended => {
-            let time = record.seconds.map_or_else(String::new, |seconds| {
-                format!(
-                    " after {}",
-                    format_duration(Duration::from_secs_f64(seconds.max(0.0)).max(Duration::from_secs(1)))
-                )
-            });
+            let length = |seconds: f64| Duration::try_from_secs_f64(seconds.max(1.0)).ok().map(format_duration);
+            let time = record.seconds.and_then(length).map(|time| format!(" after {time}")).unwrap_or_default();
+            let both = if reason.is_empty() { own } else { format!("{own} ({reason})") };
             match record.outcome.as_deref() {
-                Some("done") => (format!("done{time}"), Some(Ink::Good)),
-                Some("refused") => (format!("refused: {}", text(&record.text)), Some(Ink::Warning)),
-                _ => (format!("failed{time}: {}", text(&record.text)), Some(Ink::Bad)),
+                Some("done") => (format!("done{time}"), Some(Ink::Good), reason),
+                Some("refused") => ("refused".to_owned(), Some(Ink::Warning), both),
+                _ => (format!("failed{time}"), Some(Ink::Bad), both),
             }
         }
-        RecordKind::Unknown => ("written by a newer version".to_owned(), Some(Ink::Faint)),
+        RecordKind::Unknown => (String::new(), Some(Ink::Faint), "written by a newer version".to_owned()),
     };
-    let cell = |text: String| plain(safe(&text, style));
-    let who = record.who.to_string();
-    let (kind, name, reason) = (text(&record.kind), text(&record.droplet_name), text(&record.reason));
-    vec![time(record.at), cell(kind), cell(name), (safe(&result, style), ink), cell(reason), cell(who)]
+    let cell = |text: &str| plain(safe(text, style));
+    let names = text(&record.droplet_name);
+    let names = if names.len() > MAX_NAMES_WIDTH { fit_name(&names, MAX_NAMES_WIDTH) } else { names };
+    vec![
+        time(record.at),
+        cell(&text(&record.kind)),
+        cell(&names),
+        (safe(&result, style), ink),
+        cell(&reason),
+        cell(&record.who.to_string()),
+    ]
 }
 
 fn recorded_row(at: Timestamp, [what, droplet, text]: [&str; 3], style: Style) -> Vec<Cell> {
-    [time(at)].into_iter().chain([what, droplet, text, "", ""].map(|text| plain(safe(text, style)))).collect()
+    [time(at)].into_iter().chain([what, droplet, "", text, ""].map(|text| plain(safe(text, style)))).collect()
 }
 
 fn scaling_row(entry: &ScalingRecord, style: Style) -> Vec<Cell> {
@@ -204,7 +215,7 @@ fn scaling_row(entry: &ScalingRecord, style: Style) -> Vec<Cell> {
 
 fn release_row(release: &PastRelease, style: Style) -> Vec<Cell> {
     let (PastRelease { record, snapshot, .. }, result) = (release, release.outcome());
-    let cells = [record.kind.word(), "", &format!("{snapshot}: {result}"), &release.reason(), &record.host];
+    let cells = [record.kind.word(), "", result, &format!("{snapshot}: {}", release.reason()), &record.host];
     [time(record.at)].into_iter().chain(cells.map(|text| plain(safe(text, style)))).collect()
 }
 
