@@ -37,12 +37,22 @@ pub struct Notification {
     pub resolved: Option<NotifyEvent>,
     /// What happened and what to do.
     pub text: String,
+    /// When the first problem was noticed, if this notification reports the end of the last one.
+    pub ends_incident: Option<Timestamp>,
 }
 
 impl Notification {
     pub fn new(cluster: &str, event: NotifyEvent, resolved: Option<NotifyEvent>, text: &str, at: Timestamp) -> Self {
         let id = format!("{cluster}-{}-{}-{}", event.key(), resolved.unwrap_or(event).key(), at.as_second());
-        Self { id, at, cluster: cluster.to_owned(), event, resolved, text: clean(text).into_owned() }
+        Self {
+            id,
+            at,
+            cluster: cluster.to_owned(),
+            event,
+            resolved,
+            text: clean(text).into_owned(),
+            ends_incident: None,
+        }
     }
 
     /// Returns the body for a webhook.
@@ -71,6 +81,8 @@ struct Alert {
 pub struct Alerts {
     alerts: BTreeMap<AlertKey, Alert>,
     updated_at: Timestamp,
+    /// Since when some problem of an incident has been open.
+    incident_since: Option<Timestamp>,
 }
 
 impl Alerts {
@@ -113,7 +125,19 @@ impl Alerts {
         let started = started.iter().map(|(event, texts)| notification(*event, None, short_list(texts, String::clone)));
         let ended =
             ended.iter().map(|(event, ends)| notification(NotifyEvent::Recovered, Some(*event), describe_ends(ends)));
-        started.chain(ended).collect()
+        let mut all: Vec<Notification> = started.chain(ended).collect();
+        self.mark_end_of_incident(&mut all, now);
+        all
+    }
+
+    fn mark_end_of_incident(&mut self, notifications: &mut [Notification], now: Timestamp) {
+        let is_of_incident =
+            |event| matches!(event, NotifyEvent::ServerErrors | NotifyEvent::DropletFailing | NotifyEvent::AtMaximum);
+        if self.alerts.iter().any(|((event, _), alert)| alert.is_open && is_of_incident(*event)) {
+            self.incident_since.get_or_insert(now);
+        } else if let Some(last) = notifications.iter_mut().rfind(|it| it.resolved.is_some_and(is_of_incident)) {
+            last.ends_incident = self.incident_since.take();
+        }
     }
 }
 
@@ -369,6 +393,20 @@ mod tests {
             state
         };
         assert_eq!(sent(state), [(0, "server_errors"), (0, "disk_full"), (14, "recovered"), (34, "recovered")]);
+    }
+
+    #[test]
+    fn only_the_end_of_the_last_problem_ends_an_incident() {
+        let (mut alerts, at) = (Alerts::default(), |minute: u64| now() + Duration::from_mins(minute));
+        let state = |minute| {
+            let mut state = cluster(Fixture::new(3).max(3).load(if minute < 20 { 0.95 } else { 0.46 }));
+            let off = Finding::for_droplet(FindingKind::Off, &Droplet::example(7, "web007"), true);
+            state.findings = Vec::from_iter((3..10).contains(&minute).then_some(off)).into();
+            state
+        };
+        let sent = (0..40).flat_map(|minute| alerts.update(&state(minute), at(minute)));
+        let ends: Vec<_> = sent.filter_map(|it| Some((it.resolved?, it.ends_incident))).collect();
+        assert_eq!(ends, [(NotifyEvent::DropletFailing, None), (NotifyEvent::AtMaximum, Some(at(0)))]);
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! `auto --watch`: scales clusters until it is stopped, without a terminal. What happens is logged.
 //!
 //! `clusters` runs the workers, and `documents` prints their evaluations for programs. `alerts` finds events that users should
-//! know about, `notify` queues them, and `send` sends one. `server` answers HTTP requests with the page of `metrics` and the operations of `function`.
+//! know about, `incident` sums them up at their end, `notify` queues them, and `send` sends one.
+//! `server` answers HTTP requests with the page of `metrics` and the operations of `function`.
 
 mod alerts;
 mod args;
@@ -9,6 +10,7 @@ mod clusters;
 mod config_in_use;
 mod documents;
 mod function;
+mod incident;
 mod metrics;
 mod notify;
 mod send;
@@ -38,6 +40,8 @@ use crate::app::program::options::Global;
 use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
 use crate::config::{Config, Environment, Flags, NotifyEvent, ProgramConfig};
+use crate::control::recording::Recorder;
+use crate::model::findings::RESOLVED;
 
 /// How often the workers are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -107,7 +111,7 @@ pub async fn run(
                     apply(new, &mut config, &mut clusters, &mut notifier);
                 }
                 clusters.apply_configuration().await;
-                send_notifications(&clusters, &mut alerts, &notifier);
+                send_notifications(&clusters, &mut alerts, &notifier, session.recorder.as_deref()).await;
                 let is_healthy = !clusters.is_any_stuck();
                 let warning = if file.is_invalid { "Invalid configuration, see the log. " } else { "" };
                 heartbeat.send(&format!("{warning}{}", clusters.summary()), is_healthy);
@@ -125,10 +129,21 @@ pub async fn run(
     Ok(Exit::Done)
 }
 
-fn send_notifications(clusters: &Clusters<'_>, alerts: &mut HashMap<String, Alerts>, notifier: &Notifier) {
-    for cluster in clusters.running().borrow().iter() {
-        let alerts = alerts.entry(cluster.name().to_owned()).or_default();
-        for mut notification in alerts.update(&cluster.state().clusters[0], clusters.now()) {
+async fn send_notifications(
+    clusters: &Clusters<'_>,
+    alerts: &mut HashMap<String, Alerts>,
+    notifier: &Notifier,
+    recorder: Option<&Recorder>,
+) {
+    let running = clusters.running().borrow().clone();
+    for cluster in running {
+        let (alerts, state) = (alerts.entry(cluster.name().to_owned()).or_default(), cluster.state());
+        for mut notification in alerts.update(&state.clusters[0], clusters.now()) {
+            if let Some((recorder, since)) = recorder.zip(notification.ends_incident)
+                && let Some(headline) = incident::headline(recorder, &state.clusters[0], since).await
+            {
+                notification.text = format!("{RESOLVED}: {headline}");
+            }
             let odd = cluster.anomalies.as_ref().map(|odd| odd.borrow().clone()).unwrap_or_default();
             if !odd.is_empty() && matches!(notification.event, NotifyEvent::ServerErrors | NotifyEvent::DropletFailing)
             {

@@ -146,7 +146,15 @@ mod tests {
 
     fn notification(id: &str) -> Notification {
         let (at, cluster, text) = (Timestamp::UNIX_EPOCH, "web".to_owned(), String::new());
-        Notification { id: id.to_owned(), at, cluster, event: NotifyEvent::CannotScale, resolved: None, text }
+        Notification {
+            id: id.to_owned(),
+            at,
+            cluster,
+            event: NotifyEvent::CannotScale,
+            resolved: None,
+            text,
+            ends_incident: None,
+        }
     }
 
     /// Delivers notifications until the time is over. Returns the ids of all attempts, and when they were made.
