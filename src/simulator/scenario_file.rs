@@ -56,6 +56,12 @@ impl Scenario {
         EMBEDDED.iter().map(|(name, _)| *name).collect()
     }
 
+    /// Returns the name and the description of each built-in scenario. Every start builds the help, so this parses none of them.
+    pub(crate) fn descriptions() -> impl Iterator<Item = (&'static str, &'static str)> {
+        let find = |text: &'static str| text.lines().find_map(|line| line.strip_prefix("description = \""));
+        EMBEDDED.iter().map(move |(name, text)| (*name, find(text).unwrap_or_default().trim_end_matches('"')))
+    }
+
     pub fn named(name: &str) -> Result<Self, ScenarioError> {
         let (_, text) =
             EMBEDDED.iter().find(|(n, _)| *n == name).ok_or_else(|| ScenarioError::Unknown(name.to_owned()))?;

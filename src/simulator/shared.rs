@@ -2,6 +2,8 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use jiff::Timestamp;
+
 use super::{Scenario, ScenarioError, World};
 use crate::io::cloud::Clock;
 
@@ -22,6 +24,17 @@ impl SharedWorld {
     /// Creates the world of a scenario, which starts now. The same seed gives the same world.
     pub fn new(scenario: &Scenario, seed: u64, clock: Arc<dyn Clock>) -> Result<Self, ScenarioError> {
         let world = World::new(scenario, seed, clock.now().as_millisecond())?;
+        Ok(Self { world: Arc::new(Mutex::new(world)), clock })
+    }
+
+    /// Creates the world of a scenario that starts later. Until then, it has the workload of its past.
+    pub(crate) fn before_start(
+        scenario: &Scenario,
+        seed: u64,
+        clock: Arc<dyn Clock>,
+        start: Timestamp,
+    ) -> Result<Self, ScenarioError> {
+        let world = World::before_start(scenario, seed, clock.now().as_millisecond(), start.as_millisecond())?;
         Ok(Self { world: Arc::new(Mutex::new(world)), clock })
     }
 

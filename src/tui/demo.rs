@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::app::App;
+use super::tab::Tab;
 use super::view::{Context, Effect};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::scaling::{Change, Deployment, Operation};
@@ -105,5 +106,5 @@ fn release(context: &Context, works: bool) -> Vec<Effect> {
     // The cluster is often as large as it may be.
     let change = Change::Deploy(Deployment::start(image, &size, true, in_use, observation));
     let command = Command::Run { cluster: context.settings.cluster, operation: Operation::requested(change) };
-    vec![command.into(), Effect::Toast(Level::Info, format!("Releasing {}. Press R to watch", image.name))]
+    vec![command.into(), Effect::OpenTab(Tab::Release), Effect::Toast(Level::Info, format!("Releasing {}", image.name))]
 }

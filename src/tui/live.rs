@@ -44,6 +44,10 @@ impl Live {
         Some(live)
     }
 
+    pub(crate) fn is_recorded(&self) -> bool {
+        !self.recorded.is_empty()
+    }
+
     pub fn receive(&mut self, batch: LiveBatch) {
         self.waiting.drain(..self.waiting.partition_point(|older| older.second < batch.second - KEPT_S));
         self.waiting.push_back(batch);

@@ -93,9 +93,10 @@ impl World {
         }
     }
 
-    /// Makes a droplet answer with errors, although it passes its health check.
-    pub(crate) fn start_errors(&mut self, id: u64) {
-        self.droplets.entry(id).and_modify(|droplet| droplet.answers_errors = true);
+    /// Makes a droplet answer with errors although it passes its health check, or ends that.
+    #[doc(hidden)]
+    pub fn set_errors(&mut self, id: u64, answers_errors: bool) {
+        self.droplets.entry(id).and_modify(|droplet| droplet.answers_errors = answers_errors);
     }
 
     /// Makes a droplet fail all requests, or ends that.

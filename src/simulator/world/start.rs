@@ -21,6 +21,16 @@ const TWENTY_DAYS_MS: i64 = 20 * 86_400_000;
 impl World {
     /// Creates the account of a scenario that starts at `now_ms`. The same seed gives the same account.
     pub fn new(scenario: &Scenario, seed: u64, now_ms: i64) -> Result<Self, ScenarioError> {
+        Self::before_start(scenario, seed, now_ms, now_ms)
+    }
+
+    /// Creates the account as it is at `now_ms`, while the scenario only starts later.
+    pub(crate) fn before_start(
+        scenario: &Scenario,
+        seed: u64,
+        now_ms: i64,
+        scenario_start_ms: i64,
+    ) -> Result<Self, ScenarioError> {
         let invalid = |problem| ScenarioError::Invalid { name: scenario.description.clone(), problem };
         let workload = Workload::new(&scenario.workload, scenario.folder.as_deref(), seed).map_err(invalid)?;
         let start_ms = now_ms - ms(scenario.history);
@@ -32,7 +42,7 @@ impl World {
             now_ms: start_ms,
             updated_ms: start_ms,
             load_ms: start_ms,
-            scenario_start_ms: now_ms,
+            scenario_start_ms,
             simulation_start_ms: start_ms,
             past_requests_per_droplet: 0.0,
             droplets: BTreeMap::new(),

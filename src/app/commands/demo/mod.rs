@@ -1,6 +1,6 @@
 //! `demo`: the terminal interface on a simulated cloud, which this process serves over HTTP on a local port.
 
-mod night;
+mod prologue;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,30 +9,36 @@ use clap::Args;
 use secrecy::SecretString;
 use tokio::sync::{mpsc, watch};
 
-use self::night::Night;
+use self::prologue::{DemoHooks, DemoRecording, NIGHT, SHOP};
+use super::help::STYLES;
 use super::{interface, simulate};
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::Global;
 use crate::app::program::session::random_nonces;
+use crate::app::program::signals::Signals;
 use crate::config::{self, Environment};
 use crate::control::worker::{AccountSetup, ClusterSetup, DemoCommand, Setup};
 use crate::io::cloud::SystemClock;
 use crate::io::cloud::digitalocean::{ApiUrl, Client, ClientOptions};
-use crate::io::hook::Processes;
+use crate::io::hook::{Hooks, Processes};
 use crate::model::cluster::{ClusterSpec, DropletId, Image, Timing};
 use crate::simulator::{self, Flaw, Scenario, SharedWorld, World, http};
 use crate::tui::{DemoVersions, Options};
 
 #[derive(Debug, Clone, Args)]
+#[command(after_help = scenario_list())]
 pub struct DemoArgs {
     /// Name of a scenario, or a scenario file
-    #[arg(long, value_name = "NAME|FILE", default_value = "shop")]
+    #[arg(long, value_name = "NAME|FILE", default_value = DEFAULT_SCENARIO)]
     pub scenario: String,
     /// Random seed. The same seed repeats the same run
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub seed: u64,
 }
+
+const DEFAULT_SCENARIO: &str = "shop";
+const NIGHT_SCENARIO: &str = "night";
 
 /// The history that is shown of a cloud that boots in seconds, and of the others.
 const FAST_RANGE: Duration = Duration::from_secs(5 * 60);
@@ -43,12 +49,11 @@ const CONFIG: &str = include_str!("../../../../assets/demo.toml");
 pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console: Console) -> Result<Exit, Failure> {
     let scenario = Scenario::named_or_file(&args.scenario)?;
     let mut cluster = cluster(&scenario)?;
-    let (night, world) = if args.scenario == night::SCENARIO {
-        console.note("Simulating the night");
-        night::adjust(Arc::make_mut(&mut cluster.policy));
-        Night::simulate(&scenario, args.seed, &cluster).map(|(night, world)| (Some(night), world))?
-    } else {
-        (None, SharedWorld::new(&scenario, args.seed, Arc::new(SystemClock))?)
+    let (recording, world) = prepare(args, &scenario, &mut cluster, console)?;
+    let recorder = recording.as_ref().map(|recording| recording.recorder("interface"));
+    let hooks: Arc<dyn Hooks> = match recorder.clone() {
+        Some(recorder) => Arc::new(DemoHooks { world: world.clone(), recorder }),
+        None => Arc::new(Processes),
     };
     let runtime = interface::runtime()?;
     let (listener, port) = runtime.block_on(simulate::listen(0))?;
@@ -71,7 +76,7 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
     };
     let options = Options {
         range,
-        first_page: night.as_ref().map(|_| "events"),
+        first_page: (args.scenario == NIGHT_SCENARIO).then_some("events"),
         demo_versions,
         demo_samples: Some(Arc::new(world.clone())),
         demo_logs: Some(Arc::new(world)),
@@ -82,13 +87,51 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
         Some(_) => interface::with_config(&config::load_ignoring_hooks(&global.flags, environment)?, options),
         None => options,
     };
-    let handle = interface::start(&runtime, Arc::new(client), Arc::new(Processes), setup);
-    interface::show(
-        runtime,
-        &handle,
-        watch::channel(options).1,
-        night.as_ref().map(|night| night.recorder("interface")),
-    )
+    let handle = interface::start(&runtime, Arc::new(client), hooks, setup);
+    let exit = interface::show(runtime, &handle, watch::channel(options).1, recorder.clone());
+    // A later write would create the folder again.
+    recorder.inspect(|recorder| recorder.flush(Duration::from_secs(1)));
+    exit
+}
+
+fn scenario_list() -> String {
+    let (header, literal) = (STYLES.get_header(), STYLES.get_literal());
+    let lines = Scenario::descriptions().map(|(name, text)| format!("  {literal}{name:14}{literal:#}{text}"));
+    format!("{header}Scenarios:{header:#}\n{}", lines.collect::<Vec<_>>().join("\n"))
+}
+
+/// Returns the recording, and the world at the moment at which the demo opens.
+fn prepare(
+    args: &DemoArgs,
+    scenario: &Scenario,
+    cluster: &mut ClusterSetup,
+    console: Console,
+) -> Result<(Option<DemoRecording>, SharedWorld), Failure> {
+    let failure = |error| Failure::new(Exit::Failed, format!("cannot simulate the past: {error}"));
+    let without_past = |recording| Ok((recording, SharedWorld::new(scenario, args.seed, Arc::new(SystemClock))?));
+    let (prologue, is_night) = match &*args.scenario {
+        NIGHT_SCENARIO => (NIGHT, true),
+        DEFAULT_SCENARIO => (SHOP, false),
+        _ => return without_past(DemoRecording::new().ok()),
+    };
+    if is_night {
+        console.note("Simulating the night");
+        prologue::adjust_to_night(Arc::make_mut(&mut cluster.policy));
+    }
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_all().start_paused(true).build().map_err(failure)?.block_on(async {
+        // A signal would otherwise leave the folder behind.
+        let mut signals = Signals::listen()?;
+        let recording = match DemoRecording::new() {
+            Ok(recording) => recording,
+            Err(error) if is_night => return Err(failure(error)),
+            Err(_) => return without_past(None),
+        };
+        let past =
+            prologue.simulate((scenario, args.seed), cluster.clone(), recording.recorder("service"), &mut signals);
+        let world = Box::pin(past).await?;
+        Ok((Some(recording), world))
+    })
 }
 
 fn address(port: u16) -> Result<ApiUrl, Failure> {
@@ -166,6 +209,7 @@ mod tests {
         for name in Scenario::names() {
             let scenario = Scenario::named(name).unwrap();
             let cluster = cluster(&scenario).unwrap();
+            assert!(Scenario::descriptions().any(|listed| listed == (name, &scenario.description)), "{name}");
             assert_eq!(cluster.spec.tag, scenario.cluster.tag, "{name}");
             assert!(cluster.policy.max > scenario.cluster.clones as usize, "{name}");
         }

@@ -1,0 +1,169 @@
+//! What has happened before a demo opens. The service scales and records it in virtual time, while a clone fails.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use jiff::Timestamp;
+use tempfile::TempDir;
+use tokio::time::sleep;
+
+use crate::app::program::exit::{Exit, Failure};
+use crate::app::program::session::random_nonces;
+use crate::app::program::signals::Signals;
+use crate::control::recording::{LastWords, Recorder, RecordingLimits, record_live, record_state};
+use crate::control::worker::{self, ClusterSetup, Setup};
+use crate::io::cloud::{Clock, SystemClock};
+use crate::io::hook::{CloneHooks, FailedClone, HookCall, HookError, Hooks, Processes};
+use crate::io::logs::LastLines;
+use crate::model::cluster::ClusterSpec;
+use crate::model::policy::Policy;
+use crate::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
+
+const MINUTE: Duration = Duration::from_secs(60);
+const LIMITS: RecordingLimits = RecordingLimits { hours: 24, bytes: 20_000_000, reserve_bytes: 0 };
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The course of a failure, in ticks.
+pub struct Prologue {
+    tick: Duration,
+    length: u32,
+    /// When a program runs away on the newest clone, its requests start to fail, and its health check does.
+    runaway_at: u32,
+    errors_at: u32,
+    unhealthy_at: u32,
+    /// How long the failed clone is kept.
+    replaced_after: u32,
+    /// Whether it is a part of the scenario, or comes before its start.
+    is_in_scenario: bool,
+}
+
+pub const NIGHT: Prologue = Prologue {
+    tick: MINUTE,
+    length: 56,
+    runaway_at: 19,
+    errors_at: 22,
+    unhealthy_at: 30,
+    replaced_after: 3,
+    is_in_scenario: true,
+};
+
+pub const SHOP: Prologue = Prologue {
+    tick: Duration::from_secs(5),
+    length: 30,
+    runaway_at: 2,
+    errors_at: 6,
+    unhealthy_at: 13,
+    replaced_after: 2,
+    is_in_scenario: false,
+};
+
+/// The recording of a demo. It is deleted when this is dropped.
+pub struct DemoRecording(TempDir);
+
+impl DemoRecording {
+    pub fn new() -> io::Result<Self> {
+        TempDir::with_prefix("dropscale-demo-").map(Self)
+    }
+
+    pub fn recorder(&self, run: &str) -> Arc<Recorder> {
+        Arc::new(Recorder::new(self.0.path(), "demo", run, LIMITS))
+    }
+}
+
+impl Prologue {
+    /// Returns the world as the prologue has left it, with the system's clock.
+    pub async fn simulate(
+        &self,
+        (scenario, seed): (&Scenario, u64),
+        mut cluster: ClusterSetup,
+        recorder: Arc<Recorder>,
+        signals: &mut Signals,
+    ) -> Result<SharedWorld, Failure> {
+        let (end, step_s) = (SystemClock.now(), scenario.metrics.step.as_secs().cast_signed().max(1));
+        // It starts with a sample, so that it takes the same course at any time of day.
+        let start =
+            Timestamp::from_second((end - self.tick * self.length).as_second() / step_s * step_s).unwrap_or(end);
+        let (clock, scenario_start) =
+            (Arc::new(TokioClock::starting_at(start)), if self.is_in_scenario { start } else { end });
+        let world = SharedWorld::before_start(scenario, seed, clock, scenario_start)?;
+        Arc::make_mut(&mut cluster.policy).replace_unhealthy_after = Some(self.tick * self.replaced_after);
+        tokio::select! {
+            () = self.serve(&world, cluster, Arc::clone(&recorder), end) => {}
+            () = signals.receive() => {}
+        }
+        // A later write would create the folder again.
+        recorder.flush(FLUSH_TIMEOUT);
+        if signals.was_received {
+            return Err(Failure::new(Exit::Failed, "stopped"));
+        }
+        Ok(world.with_clock(Arc::new(SystemClock)))
+    }
+
+    async fn serve(&self, world: &SharedWorld, cluster: ClusterSetup, recorder: Arc<Recorder>, end: Timestamp) {
+        let hooks = Arc::new(DemoHooks { world: world.clone(), recorder: Arc::clone(&recorder) });
+        let cloud = SimulatedCloud::new(world.clone(), Arc::clone(world.clock()));
+        let setup = Setup { range: Duration::ZERO, ..Setup::new(vec![cluster], random_nonces()) };
+        let handle = worker::start(Arc::new(cloud), hooks.clone(), setup);
+        tokio::spawn(record_state(Arc::clone(&recorder), handle.state.clone()));
+        record_live(
+            Arc::clone(&recorder),
+            handle.state.clone(),
+            (Arc::new(world.clone()), Arc::clone(world.clock()), hooks),
+        );
+        let mut clone = 0;
+        for tick in (1..).take_while(|_| world.clock().now() + self.tick <= end) {
+            sleep(self.tick).await;
+            world.with(|world| match tick {
+                _ if tick == self.runaway_at => {
+                    clone = newest_serving(world);
+                    world.toggle_runaway(clone);
+                }
+                _ if tick == self.errors_at => world.set_errors(clone, true),
+                _ if tick == self.unhealthy_at => world.set_unhealthy(clone, true),
+                _ => {}
+            });
+            // The disk works in real time.
+            recorder.flush(FLUSH_TIMEOUT);
+        }
+        handle.stop(Duration::ZERO).await;
+    }
+}
+
+/// Makes the demo's policy fit DigitalOcean's speed, and lets it replace clones.
+pub fn adjust_to_night(policy: &mut Policy) {
+    policy.scaling_interval = MINUTE * 2;
+    policy.stabilization_down = MINUTE * 5;
+    policy.replace_unhealthy_after = Some(NIGHT.tick * NIGHT.replaced_after);
+}
+
+fn newest_serving(world: &World) -> u64 {
+    let members = world.balancers().iter().flat_map(|balancer| &balancer.members);
+    members.filter(|(_, member)| member.healthy).map(|(id, _)| *id).max().unwrap_or_default()
+}
+
+/// Stands for `record = true`.
+#[derive(Debug)]
+pub struct DemoHooks {
+    pub world: SharedWorld,
+    pub recorder: Arc<Recorder>,
+}
+
+impl Hooks for DemoHooks {
+    fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
+        Processes.run(call)
+    }
+
+    fn of_cluster(&self, _name: &str) -> CloneHooks {
+        CloneHooks { records: true, ..CloneHooks::default() }
+    }
+
+    fn keep_final_logs(&self, spec: &ClusterSpec, clone: FailedClone) -> BoxFuture<'static, ()> {
+        let log = self.world.with(|world| world.last_log_lines(&clone.droplet));
+        let lines = LastLines { log, cloud_init: Vec::new(), problem: None };
+        self.recorder.keep_final_logs(&spec.name, &clone, &LastWords::new(&clone, lines), None);
+        async {}.boxed()
+    }
+}
