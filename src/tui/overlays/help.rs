@@ -1,16 +1,17 @@
-//! All keys, and what the symbols mean.
+//! The keys that matter here, and below them all keys and what the symbols mean.
+
+mod summary;
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
-use ratatui::style::Stylize;
+use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Padding, Paragraph};
 
 use super::palette::is_available;
 use crate::config::keymap::{Binding, KeyAction, KeyContext, MOUSE, MOUSE_TITLE};
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{boxed_panel, overlay_area, scrollbar};
-use crate::util::text::capitalize;
+use crate::tui::widgets::{boxed_panel, note, overlay_area, rows_of, scrollbar};
 
 const SYMBOLS: [(&str, &str); 6] = [
     ("●", "healthy"),
@@ -22,36 +23,45 @@ const SYMBOLS: [(&str, &str); 6] = [
 ];
 
 const COLUMN_WIDTH: u16 = 55;
+const SUMMARY_COLUMN_WIDTH: u16 = 32;
+const KEY_WIDTH: usize = 10;
 
 pub struct Help {
     /// The keys of the page behind it.
     hints: Vec<Hint>,
-    scroll: u16,
-    is_cut_off: bool,
+    /// The first row of the full list, or `None` for the summary.
+    scroll: Option<u16>,
 }
 
 impl Help {
     pub fn new(hints: Vec<Hint>) -> Self {
-        Self { hints, scroll: 0, is_cut_off: false }
+        Self { hints, scroll: None }
     }
 
-    fn lines_of_page(&self, context: &Context) -> Vec<Line<'static>> {
-        let (mut lines, mut keys) = (vec!["This page".bold().into()], Vec::new());
-        for (action, label) in &self.hints {
-            keys.push(context.key(KeyContext::Page, *action));
-            // A key without a label shares that of the next one.
-            if !label.is_empty() {
-                let keys = std::mem::take(&mut keys).join(" ");
-                lines.extend((!keys.trim().is_empty()).then(|| row(context, &keys, capitalize(label))));
-            }
+    fn draw_summary(&self, frame: &mut Frame, area: Rect, context: &Context) {
+        let count = (area.width.saturating_sub(4) / SUMMARY_COLUMN_WIDTH).clamp(1, 3);
+        let columns = summary::arrange(&summary::sections(context, &self.hints), count.into());
+        let rows = columns.iter().map(|lines| rows_of(lines)).max().unwrap_or(0);
+        let margin = u16::from(rows + 8 <= area.height);
+        let area = overlay_area(frame, context, area, (count * SUMMARY_COLUMN_WIDTH + 6, rows + 2 + 2 * margin));
+        let (theme, key) = (context.theme(), |keys, action| context.key(keys, action));
+        let palette = format!("{} finds every action by its name", key(KeyContext::Page, KeyAction::Palette));
+        let more =
+            Line::styled(format!(" {}: all keys and symbols ", key(KeyContext::List, KeyAction::Down)), theme.label);
+        let block =
+            boxed_panel(theme, "Help".bold()).title(note(Span::styled(palette, theme.label))).title_bottom(more);
+        let block = block.padding(Padding::symmetric(2, margin));
+        let places = Layout::horizontal(vec![Constraint::Fill(1); count.into()]).split(block.inner(area));
+        frame.render_widget(block, area);
+        for (lines, place) in columns.into_iter().zip(places.iter()) {
+            frame.render_widget(Paragraph::new(lines), *place);
         }
-        lines
     }
 
-    fn lines(&self, context: &Context) -> Vec<Line<'static>> {
+    fn lines(context: &Context) -> Vec<Line<'static>> {
         let is_shown = |binding: &&Binding| is_available(binding, context);
         let keymap = &context.options.keymap;
-        let mut lines = self.lines_of_page(context);
+        let mut lines = Vec::new();
         let mut group = "";
         for binding in keymap.bindings().iter().filter(is_shown) {
             let keys = keymap.keys(binding);
@@ -62,24 +72,25 @@ impl Help {
                 group = binding.group;
                 heading(&mut lines, group);
             }
-            lines.push(row(context, &keys, binding.description));
+            lines.push(row(context, (&keys, KEY_WIDTH), binding.description));
         }
         if context.options.mouse {
             heading(&mut lines, MOUSE_TITLE);
-            lines.extend(MOUSE.map(|(input, action)| row(context, input, action)));
+            lines.extend(MOUSE.map(|(input, action)| row(context, (input, KEY_WIDTH), action)));
         }
         heading(&mut lines, "Symbols");
-        lines.extend(SYMBOLS.map(|(symbol, meaning)| row(context, symbol, meaning)));
+        lines.extend(SYMBOLS.map(|(symbol, meaning)| row(context, (symbol, KEY_WIDTH), meaning)));
         lines
     }
 }
 
 fn heading(lines: &mut Vec<Line<'static>>, title: &'static str) {
-    lines.extend([Line::default(), title.bold().into()]);
+    lines.extend((!lines.is_empty()).then(Line::default));
+    lines.push(title.bold().into());
 }
 
-fn row(context: &Context, keys: &str, description: impl Into<String>) -> Line<'static> {
-    Line::from(vec![format!("{keys:<10} ").into(), Span::styled(description.into(), context.theme().label)])
+fn row(context: &Context, (keys, width): (&str, usize), description: impl Into<String>) -> Line<'static> {
+    Line::from(vec![Span::styled(format!("{keys:<width$} "), context.theme().calm).bold(), description.into().into()])
 }
 
 impl View for Help {
@@ -88,18 +99,19 @@ impl View for Help {
     }
 
     fn hints(&self, _context: &Context) -> Vec<Hint> {
-        let scroll = self.is_cut_off.then_some((KeyAction::Down, "scroll"));
-        std::iter::once((KeyAction::Back, "close")).chain(scroll).collect()
+        vec![(KeyAction::Back, "close"), (KeyAction::Down, if self.scroll.is_some() { "scroll" } else { "all keys" })]
     }
 
     fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {
+        let down = |rows| Some(self.scroll.map_or(0, |scroll| scroll.saturating_add(rows)));
+        let up = |rows| self.scroll.filter(|scroll| *scroll > 0).map(|scroll| scroll.saturating_sub(rows));
         self.scroll = match action {
-            KeyAction::Up => self.scroll.saturating_sub(1),
-            KeyAction::Down => self.scroll.saturating_add(1),
-            KeyAction::PageUp => self.scroll.saturating_sub(10),
-            KeyAction::PageDown => self.scroll.saturating_add(10),
-            KeyAction::First => 0,
-            KeyAction::Last => u16::MAX,
+            KeyAction::Up => up(1),
+            KeyAction::Down => down(1),
+            KeyAction::PageUp => up(10),
+            KeyAction::PageDown => down(10),
+            KeyAction::First => None,
+            KeyAction::Last => Some(u16::MAX),
             KeyAction::Open => return Some(vec![Effect::Close]),
             _ => return None,
         };
@@ -108,7 +120,9 @@ impl View for Help {
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
         let theme = context.theme();
-        let mut lines = self.lines(context);
+        frame.buffer_mut().set_style(area, Style::reset().patch(theme.border));
+        let Some(scroll) = &mut self.scroll else { return self.draw_summary(frame, area, context) };
+        let mut lines = Self::lines(context);
         let columns = (area.width.saturating_sub(4) / COLUMN_WIDTH).clamp(1, 3);
         let end_of_first = lines.len() / usize::from(columns);
         if lines.get(end_of_first).is_some_and(|line| line.width() == 0) {
@@ -117,15 +131,14 @@ impl View for Help {
         let rows = u16::try_from(lines.len()).unwrap_or(u16::MAX).div_ceil(columns);
         let height = (rows + 2).min(area.height);
         let area = overlay_area(frame, context, area, (area.width, height));
-        let block: Block = boxed_panel(theme, "Help").padding(Padding::horizontal(1));
+        let block: Block = boxed_panel(theme, "All keys".bold()).padding(Padding::horizontal(1));
         let inner = block.inner(area);
         frame.render_widget(block, area);
-        self.is_cut_off = rows > inner.height;
-        self.scroll = self.scroll.min(rows.saturating_sub(inner.height));
+        *scroll = (*scroll).min(rows.saturating_sub(inner.height));
         let layout = Layout::horizontal(vec![Constraint::Fill(1); columns.into()]).spacing(1);
         for (lines, column) in lines.chunks(rows.max(1).into()).zip(layout.split(inner).iter()) {
-            frame.render_widget(Paragraph::new(lines.to_vec()).scroll((self.scroll, 0)), *column);
+            frame.render_widget(Paragraph::new(lines.to_vec()).scroll((*scroll, 0)), *column);
         }
-        scrollbar(frame, theme, inner, self.scroll.into(), inner.height.into(), rows.into());
+        scrollbar(frame, theme, inner, (*scroll).into(), inner.height.into(), rows.into());
     }
 }
