@@ -96,6 +96,8 @@ pub struct App {
     inspected: Option<(usize, DropletId)>,
     visit: AccountVisit,
     reads_logs: bool,
+    /// The droplet whose logs are read for a panel.
+    followed: Option<DropletId>,
     live_request: Option<LiveRequest>,
     tasks: Vec<Task>,
 }
@@ -140,6 +142,7 @@ impl App {
             is_too_small: false,
             inspected: None,
             reads_logs: false,
+            followed: None,
             live_request: None,
             tasks: Vec::new(),
         };
@@ -235,6 +238,7 @@ impl App {
         if self.tab() != Tab::Logs && mem::take(&mut self.reads_logs) {
             self.tasks.push(Task::ReadLogs(None));
         }
+        self.follow_logs();
         mem::take(&mut self.tasks)
     }
 

@@ -6,6 +6,7 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 
 use super::format::{age, fit, fit_name, monthly};
+use super::live::Live;
 use super::status::{Status, stale_for};
 use super::tab::Tab;
 use super::view::{Context, Target};
@@ -72,29 +73,35 @@ fn level_above(context: &Context) -> Option<Tab> {
 
 fn tabs(context: &Context, location: &Location, form: TabForm) -> Vec<(Tab, Line<'static>)> {
     let theme = context.theme();
-    let gap = if form == TabForm::Spaced { "  " } else { "" };
-    let line = |tab: &Tab| {
+    let line = |(index, tab): (usize, &Tab)| {
+        // The selected tab has a space of its own on each side.
+        let follows_selected = index > 0 && location.tabs[index - 1] == location.tab;
+        let gap = " ".repeat(
+            if form == TabForm::Spaced { 3 } else { 2 } - usize::from(*tab == location.tab || follows_selected),
+        );
         let spans = if *tab == location.tab {
             let detail = location.detail.as_ref().map(|detail| format!(" › {}", fit_name(detail, MAX_NAME)));
             let title = Span::styled(format!(" {}{} ", tab.title(), detail.unwrap_or_default()), theme.selected).bold();
             let key = |action| Span::styled(context.key(KeyContext::Page, action), theme.label);
             let [before, after] = [KeyAction::PreviousTab, KeyAction::NextTab]
                 .map(|it| if form == TabForm::Hidden { key(it) } else { Span::default() });
-            vec![format!("{gap:1}").into(), before, title, after]
+            vec![gap.into(), before, title, after]
         } else if form == TabForm::Hidden {
             return None;
         } else {
             let key = context.key(KeyContext::Page, tab.action());
-            let key = if key.is_empty() || form == TabForm::WithoutKeys { String::new() } else { format!("{key} ") };
+            // The key that goes back leads to the overview, too.
+            let is_left_out = form == TabForm::WithoutKeys || (form == TabForm::Tight && *tab == Tab::Overview);
+            let key = if key.is_empty() || is_left_out { String::new() } else { format!("{key} ") };
             let is_logged_in = *tab == Tab::Live && context.live.is_some();
             vec![
-                format!("{gap} {key}").bold(),
+                format!("{gap}{key}").bold(),
                 Span::styled(tab.title(), if is_logged_in { theme.ok } else { theme.label }),
             ]
         };
         Some((*tab, Line::from(spans)))
     };
-    location.tabs.iter().filter_map(line).collect()
+    location.tabs.iter().enumerate().filter_map(line).collect()
 }
 
 /// Returns the name of the cluster, its health, and why that may be outdated.
@@ -124,7 +131,8 @@ fn describe_mode(context: &Context) -> Line<'static> {
     let (theme, cluster) = (context.theme(), context.cluster);
     let mut spans = Vec::new();
     if context.is_paused {
-        spans.extend(live_status(context).into_iter().chain([badge(" PAUSED ", theme.warning)]));
+        let text = if context.live.is_some_and(Live::is_recorded) { " REPLAY " } else { " PAUSED " };
+        spans.extend(live_status(context).into_iter().chain([badge(text, theme.warning)]));
     }
     spans.push(match (context.state.read_only, context.state.dry_run, cluster.auto) {
         _ if cluster.group.is_some() => badge(" WATCHING ", theme.label),

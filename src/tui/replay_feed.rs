@@ -10,10 +10,12 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use crate::control::journal::{self, SERVICE_FOLDER};
-use crate::control::recording::{Playback, RecordedPeriod, Recorder, RecordingKey, read_live};
+use crate::control::recording::{
+    Incident, LastWords, Playback, RecordedPeriod, Recorder, RecordingKey, find_incidents, read_live,
+};
 use crate::control::worker::{AppState, PastMetrics};
 use crate::io::live::LiveBatch;
-use crate::model::cluster::plural;
+use crate::model::cluster::{DropletId, plural};
 
 /// How often the files are checked for new lines.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -44,10 +46,18 @@ pub struct RecordedPast {
     pub cluster: usize,
     /// Its droplets and events.
     pub replay: Arc<Playback>,
+    /// The oldest first.
+    pub incidents: Arc<Vec<Incident>>,
     /// The live samples around the requested moment.
     pub live: Arc<Vec<LiveBatch>>,
     /// Why something may be missing.
     pub problem: Option<String>,
+}
+
+impl RecordedPast {
+    pub(super) fn final_logs(&self, id: DropletId) -> Option<&LastWords> {
+        self.replay.last_words.iter().rfind(|words| words.droplet == id.0)
+    }
 }
 
 /// Reads until it is dropped.
@@ -137,10 +147,12 @@ impl PastReader {
             return None;
         }
         self.history = Arc::clone(&cluster.history);
-        let replay = if is_changed {
-            Arc::new(Playback::new(&self.recording, &self.history, self.recorder.run()))
+        let (replay, incidents) = if is_changed {
+            let replay = Playback::new(&self.recording, &self.history, self.recorder.run());
+            let incidents = find_incidents(&self.recording, &replay, &cluster.policy, seen.at);
+            (Arc::new(replay), Arc::new(incidents))
         } else {
-            known.replay
+            (known.replay, known.incidents)
         };
         let read = |moment: i64| {
             let mut batches = read_live(&self.folders, key, [moment - BEFORE_S, moment + AFTER_S]);
@@ -152,6 +164,7 @@ impl PastReader {
         Some(RecordedPast {
             cluster: request.cluster,
             replay,
+            incidents,
             live: Arc::new(request.moment.map(read).unwrap_or_default()),
             problem,
         })

@@ -18,6 +18,7 @@ pub use super::task::Task;
 use super::{Options, Theme};
 use crate::config::column::{self, Column};
 use crate::config::keymap::{KeyAction, KeyContext};
+use crate::control::recording::LastWords;
 use crate::control::worker::{AppState, ClusterState, Command, cluster_flag};
 use crate::io::logs::LogBatch;
 use crate::model::cluster::{DropletId, Member, Metric};
@@ -99,6 +100,11 @@ pub trait View {
         None
     }
 
+    /// The droplet whose newest log lines it shows in a panel.
+    fn followed_logs(&self, _context: &Context) -> Option<DropletId> {
+        None
+    }
+
     /// Receives the logs that were read for it.
     fn add_logs(&mut self, _batch: LogBatch) {}
 
@@ -151,6 +157,12 @@ impl<'a> Context<'a> {
     pub fn member(&self, id: DropletId) -> Option<&'a Member> {
         let removed = || Some(&*self.past()?.timeline.tracks.get(&id)?.member);
         self.cluster.observation.as_ref()?.member(id).or_else(removed)
+    }
+
+    /// Returns the log lines that were kept of a droplet, if nothing else is left of its logs.
+    pub(crate) fn kept_lines(&self, id: DropletId) -> Option<&'a LastWords> {
+        let exists = self.cluster.observation.as_ref().is_some_and(|seen| seen.member(id).is_some());
+        self.recorded?.final_logs(id).filter(|_| !exists)
     }
 
     /// Makes an area clickable, in front of what was there.

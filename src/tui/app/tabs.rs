@@ -5,7 +5,7 @@ use crate::config::keymap::KeyAction;
 use crate::io::logs::LogBatch;
 use crate::model::cluster::DropletId;
 use crate::tui::header::Location;
-use crate::tui::pages::{self, LoginPage, LogsPage, Overview};
+use crate::tui::pages::{self, KeptLinesPage, LoginPage, LogsPage, Overview};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Effect, LogScope, Task, View};
 
@@ -115,7 +115,9 @@ impl App {
             _ if !context.filter.is_empty() => ("clear filter", vec![Effect::SetFilter(String::new())]),
             [_] if context.settings.cursor.is_some() => ("now", vec![Effect::SetCursor(None)]),
             _ if self.has_details() => ("back", vec![Effect::Close]),
-            _ if self.present.is_some() => ("events", vec![Effect::OpenTab(Tab::Events)]),
+            _ if self.present.is_some() || (self.tab(), self.previous_tab) == (Tab::Logs, Tab::Events) => {
+                ("events", vec![Effect::OpenTab(Tab::Events)])
+            }
             _ if !self.is_home() => home,
             [first] if first.tab == Tab::Account && context.state.clusters.is_empty() => return None,
             _ => context.cluster.group.as_ref().map(|_| ("back", self.toggle_account()))?,
@@ -127,6 +129,9 @@ impl App {
     }
 
     pub(super) fn show_logs(&mut self, scope: LogScope) {
+        if let Some(words) = scope.droplet.and_then(|id| self.context().kept_lines(id)) {
+            return self.apply(vec![Effect::Open(Box::new(KeptLinesPage::new(words.clone())))]);
+        }
         // The page has a pause of its own.
         if self.shared.is_paused {
             self.set_paused(false);
@@ -138,9 +143,21 @@ impl App {
         self.reads_logs = true;
     }
 
+    /// Starts or stops the logs of a panel. The request of the log page replaces theirs.
+    pub(super) fn follow_logs(&mut self) {
+        let wanted = self.page().and_then(|page| page.view.followed_logs(&self.context()));
+        if std::mem::replace(&mut self.followed, wanted) != wanted && !self.reads_logs {
+            self.tasks.push(Task::ReadLogs(wanted.map(|id| LogsPage::tail_request(id, &self.context()))));
+        }
+    }
+
     /// Passes logs to their page.
     pub fn add_logs(&mut self, batch: LogBatch) {
-        if let Some(page) = self.pages.iter_mut().find(|page| page.tab == Tab::Logs) {
+        let page = match self.followed {
+            Some(_) => self.pages.last_mut(),
+            None => self.pages.iter_mut().find(|page| page.tab == Tab::Logs),
+        };
+        if let Some(page) = page {
             page.view.add_logs(batch);
         }
     }

@@ -1,4 +1,4 @@
-//! One event with its full text.
+//! An event, an operation or an incident with its full text.
 
 use ratatui::Frame;
 use ratatui::layout::Rect;
@@ -7,25 +7,36 @@ use ratatui::text::{Line, Span};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::worker::Event;
 use crate::model::cluster::DropletId;
-use crate::tui::format::date;
+use crate::tui::format::{clock, date};
 use crate::tui::pages::DropletPage;
 use crate::tui::view::{Context, Effect, Hint, View};
 use crate::tui::widgets::{fact, text_overlay};
 
-/// An event with its full text.
 pub struct EventDetails {
     event: Event,
+    title: &'static str,
+    text: String,
+    /// The end of an operation, or all events of an incident.
+    related: Vec<Event>,
     scroll: u16,
 }
 
 impl EventDetails {
-    pub fn new(event: Event) -> Self {
-        Self { event, scroll: 0 }
+    pub fn new(event: Event, end: Option<Event>) -> Self {
+        Self { title: "Event", text: event.text(), event, related: Vec::from_iter(end), scroll: 0 }
+    }
+
+    pub fn of_incident(heading: Event, headline: String, events: Vec<Event>) -> Self {
+        Self { event: heading, title: "Incident", text: headline, related: events, scroll: 0 }
     }
 
     /// Returns the droplet of the event, if it still exists.
     fn droplet(&self, context: &Context) -> Option<DropletId> {
-        let id = self.event.kind.droplet()?;
+        let id = self
+            .event
+            .kind
+            .droplet()
+            .or_else(|| if let [end] = &self.related[..] { end.kind.droplet() } else { None })?;
         context.cluster.observation.as_ref()?.droplet(id).map(|droplet| droplet.id)
     }
 
@@ -39,8 +50,13 @@ impl EventDetails {
         let droplet = self.droplet(context).and_then(|id| context.cluster.observation.as_ref()?.droplet(id));
         lines.extend(droplet.map(|droplet| fact(theme, "Droplet", format!("{} ({})", droplet.name, droplet.id))));
         lines.push(Line::default());
-        let text = context.complete(&self.event.text());
+        let text = context.complete(&self.text);
         lines.push(Line::from(vec![Span::styled(format!("{symbol} "), style), text.into()]));
+        lines.extend((!self.related.is_empty()).then(Line::default));
+        for event in &self.related {
+            let time = Span::styled(format!("{} ", clock(event.at, &context.options.zone)), theme.label);
+            lines.push(Line::from(vec![time, context.complete(&event.text()).into()]));
+        }
         lines
     }
 }
@@ -74,6 +90,6 @@ impl View for EventDetails {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        text_overlay(frame, area, context, "Event", &self.lines(context), &mut self.scroll);
+        text_overlay(frame, area, context, self.title, &self.lines(context), &mut self.scroll);
     }
 }

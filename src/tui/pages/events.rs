@@ -1,45 +1,60 @@
-//! Everything that happened, the newest first, below charts and droplets of the same time. The selected event and the cursor move together.
+//! Everything that happened, the newest first, below the traffic and the droplets of the same time. It opens on the last incident. The
+//! selected event and the cursor move together.
 
+mod headline;
 mod recorded;
+mod rows;
 
-use std::borrow::Cow;
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
-use ratatui::style::{Style, Stylize};
+use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Padding, Paragraph};
-use recorded::{all_events, subject};
 use serde_json::json;
 
+use self::headline::headline;
+use self::recorded::{all_events, heading};
+use self::rows::{EventRow, Place, fold, join_operations};
 use crate::config::keymap::KeyAction;
-use crate::control::worker::{Event, EventKind};
-use crate::model::cluster::{DropletId, Metric, ScalingRecord};
-use crate::model::policy::ScalingAction;
+use crate::control::recording::{Incident, Playback};
+use crate::control::worker::Event;
+use crate::model::cluster::{DropletId, plural};
 use crate::tui::export::Records;
-use crate::tui::format::{clock_or_day, fit};
 use crate::tui::overlays::{EventDetails, Filter};
 use crate::tui::report::markdown;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
-use crate::tui::widgets::{
-    ChartSubject, Charts, RowSelection, TimeCursor, draw_lanes, draw_moment, note, panel, sample_near, value,
-    visible_lanes, wrap,
-};
+use crate::tui::widgets::{RowSelection, Timeline, draw_moment, indented, note, panel, rows_of, sample_near, wrap};
+use crate::util::sort::Sort;
 use crate::util::text::{add_flags, contains_ignoring_case};
 
+#[derive(Default)]
 pub struct EventsPage {
     selection: RowSelection,
-    cursor: TimeCursor,
+    timeline: Timeline,
+    /// Until then, the page stays on the last incident. The other tabs get no cursor from that.
+    has_moved: bool,
+    /// A week has thousands of rows, which only change with the state, the recording or the filter.
+    cache: RefCell<Option<(Source, Rc<[EventRow]>)>>,
 }
 
-/// From this height on, there is room for charts.
-const MIN_HEIGHT: u16 = 20;
+/// What rows are made from.
+struct Source {
+    generation: u64,
+    replay: Option<Arc<Playback>>,
+    filter: String,
+}
 
-/// The rows of a chart at least.
-const CHART: u16 = 6;
+/// From this height on, there is room for the timeline, and from this one on for a droplet below the events.
+const MIN_HEIGHT: u16 = 17;
+const TALL: u16 = 32;
 
 const MIN_HEIGHT_WITH_BORDER: u16 = 7;
+const MAX_HEADLINE_ROWS: u16 = 4;
 
 /// From this width on, a droplet is shown beside the events.
 const WIDE: u16 = 110;
@@ -48,16 +63,7 @@ const NO_EVENTS: &str = "Nothing has happened since the start";
 
 /// Returns an event in one line: time, symbol and text.
 pub fn event_line(context: &Context, event: &Event, width: u16) -> Line<'static> {
-    let theme = context.theme();
-    let (symbol, style) = symbol(context, event);
-    let count = if event.count > 1 { format!(" ×{}", event.count) } else { String::new() };
-    let room = usize::from(width).saturating_sub(11 + count.len());
-    Line::from(vec![
-        Span::styled(format!("{} ", clock_or_day(event.at, context.now, &context.options.zone)), theme.label),
-        Span::styled(format!("{symbol} "), style),
-        fit(&context.complete(&event.text()), room).into(),
-        Span::styled(count, theme.label),
-    ])
+    EventRow::new(event.clone()).line(context, width)
 }
 
 /// Draws the last events of some kind, in a panel if there is room for its border.
@@ -65,151 +71,210 @@ pub fn draw_last_events(frame: &mut Frame, area: Rect, context: &Context, is_sho
     let has_border = area.height >= MIN_HEIGHT_WITH_BORDER;
     let block =
         if has_border { panel(context.theme(), "Events".bold()) } else { Block::new().padding(Padding::horizontal(1)) };
-    let inner = block.inner(area);
-    let events = context.cluster.all_events().filter(|event| is_shown(event)).take(inner.height.into());
-    // A few rows are better spent on several events than on one.
-    let lines = events.map(|event| event_line(context, &event, if has_border { u16::MAX } else { inner.width }));
-    let mut lines: Vec<Line> = lines.flat_map(|line| wrap(&line, inner.width)).collect();
-    if context.cluster.all_events().next().is_none() {
+    let (inner, mut events) = (block.inner(area), context.cluster.all_events().peekable());
+    let is_empty = events.peek().is_none();
+    // An operation has two events.
+    let events = events.filter(|event| is_shown(event)).take(usize::from(inner.height) * 2 + 1);
+    let mut rows = join_operations(events.map(std::borrow::Cow::into_owned));
+    let last = incidents(context).iter().rfind(|incident| !incident.is_ongoing).map(heading);
+    rows.extend(last.filter(|event| is_shown(event)).map(EventRow::new));
+    rows.stable_sort_by_key(|row| std::cmp::Reverse(row.event.at.as_second()));
+    let line = |row: &EventRow| {
+        // A few rows are better spent on several events than on one.
+        let may_wrap = has_border && row.end.is_none();
+        wrap(&row.line(context, if may_wrap { u16::MAX } else { inner.width }), inner.width)
+    };
+    let mut lines: Vec<Line> = rows.iter().take(inner.height.into()).flat_map(line).collect();
+    if is_empty && lines.is_empty() {
         lines.push(Line::styled(NO_EVENTS, context.theme().label));
     }
     frame.render_widget(Paragraph::new(lines).block(block), area);
 }
 
-/// Scaling has its own symbols, so that it stands out.
-fn symbol(context: &Context, event: &Event) -> (&'static str, Style) {
-    let theme = context.theme();
-    match &event.kind {
-        EventKind::OperationStarted { kind, .. } if kind.direction == ScalingAction::Up => ("▲", theme.capacity),
-        EventKind::OperationStarted { kind, .. } if kind.direction == ScalingAction::Down => ("▼", theme.capacity),
-        EventKind::Scaled(ScalingRecord { from, to, .. }) | EventKind::ServingChanged { from, to } => {
-            (if to > from { "▲" } else { "▼" }, theme.capacity)
-        }
-        _ => theme.level(event.level()),
+fn incidents<'a>(context: &Context<'a>) -> &'a [Incident] {
+    context.recorded.map_or(&[], |past| &past.incidents)
+}
+
+fn matches(event: &Event, context: &Context) -> bool {
+    let wanted = context.filter.trim().to_lowercase();
+    wanted.is_empty() || contains_ignoring_case(&event.text(), &wanted)
+}
+
+/// Returns the moment that shows a row best.
+fn moment_of(row: &EventRow, context: &Context) -> Timestamp {
+    match row.place {
+        Place::Heading(index) => incidents(context).get(index).map_or(row.event.at, |incident| incident.worst_at),
+        Place::Alone | Place::Within(_) => row.event.at,
     }
 }
 
-fn matching<'a>(context: &'a Context) -> impl Iterator<Item = Cow<'a, Event>> {
-    let wanted = context.filter.trim().to_lowercase();
-    all_events(context)
-        .into_iter()
-        .filter(move |event| wanted.is_empty() || contains_ignoring_case(&event.text(), &wanted))
-}
-
 impl EventsPage {
-    /// Starts at the cursor.
+    /// Starts at the cursor, if there is one.
     pub fn new(context: &Context) -> Self {
-        let mut page = Self { selection: RowSelection::default(), cursor: TimeCursor::default() };
+        let mut page = Self::default();
         if context.settings.cursor.is_some() {
             page.move_cursor(context.settings.cursor, &Context { filter: "", ..*context });
         }
         page
     }
 
-    fn selected<'a>(&self, context: &'a Context) -> Option<Cow<'a, Event>> {
-        all_events(context).into_iter().find(|event| Some(event.id) == self.selection.id())
+    fn rows(&self, context: &Context) -> Rc<[EventRow]> {
+        let (generation, replay) = (context.state.generation, context.recorded.map(|past| &past.replay));
+        let is_current = |source: &Source| {
+            (source.generation, source.replay.as_ref().map(Arc::as_ptr), &*source.filter)
+                == (generation, replay.map(Arc::as_ptr), context.filter)
+        };
+        let mut cache = self.cache.borrow_mut();
+        cache.take_if(|(source, _)| !is_current(source));
+        let (_, rows) = cache.get_or_insert_with(|| {
+            let mut rows = join_operations(all_events(context));
+            if context.filter.trim().is_empty() {
+                rows = fold(rows, incidents(context));
+            } else {
+                rows.retain(|row| row.events().any(|event| matches(event, context)));
+            }
+            (Source { generation, replay: replay.cloned(), filter: context.filter.to_owned() }, rows.into())
+        });
+        Rc::clone(rows)
+    }
+
+    fn selected(&self, context: &Context) -> Option<EventRow> {
+        let rows = self.rows(context);
+        let last_incident = rows.iter().find(|row| !self.has_moved && matches!(row.place, Place::Heading(_)));
+        last_incident.or_else(|| rows.iter().find(|row| Some(row.event.id) == self.selection.id())).cloned()
+    }
+
+    /// Selects the last incident, with as many of its rows on the screen as fit.
+    fn show_last_incident(&mut self, context: &Context, ids: &[u64], height: u16) {
+        let Some(heading) = self.selected(context).filter(|row| !self.has_moved && row.incident().is_some()) else {
+            return;
+        };
+        if let Some(last) = self.rows(context).iter().rfind(|row| row.incident() == heading.incident()) {
+            self.selection.select(last.event.id);
+            self.selection.visible_rows(ids, height.into());
+        }
+        self.selection.select(heading.event.id);
+    }
+
+    /// Returns the moment that is shown, unless that is the present.
+    fn cursor(&self, context: &Context) -> Option<Timestamp> {
+        let opened = || self.selected(context).filter(|row| !self.has_moved && row.incident().is_some());
+        context.settings.cursor.or_else(|| Some(moment_of(&opened()?, context)))
     }
 
     /// Moves the cursor, and selects the last event before it.
     fn move_cursor(&mut self, cursor: Option<Timestamp>, context: &Context) -> Vec<Effect> {
-        if let Some(event) = matching(context).find(|event| cursor.is_none_or(|at| event.at <= at)) {
-            self.selection.select(event.id);
+        self.has_moved = true;
+        let rows = self.rows(context);
+        let earlier = rows.iter().rev().filter(|row| cursor.is_none_or(|at| moment_of(row, context) <= at));
+        // Of those with the same time, this is the highest one in the list.
+        if let Some(row) = earlier.max_by_key(|row| moment_of(row, context)) {
+            self.selection.select(row.event.id);
         }
         vec![Effect::SetCursor(cursor)]
     }
 
-    fn follow_selection(&self, context: &Context) -> Vec<Effect> {
-        vec![Effect::SetCursor(self.selected(context).map(|event| event.at))]
+    fn follow_selection(&mut self, context: &Context) -> Vec<Effect> {
+        self.has_moved = true;
+        vec![Effect::SetCursor(self.selected(context).map(|row| moment_of(&row, context)))]
     }
 
-    /// Draws what DigitalOcean keeps when droplets are deleted: their number, and the metrics of the load balancer.
-    fn draw_charts(&mut self, frame: &mut Frame, area: Rect, context: &Context, has_lanes: bool) {
-        let is_known = |metric: &Metric| value::series(context.cluster, *metric, None).is_some();
-        let metrics = [Metric::Errors, Metric::ResponseTime, Metric::Cpu].into_iter().filter(is_known).take(2);
-        let droplets = (!has_lanes).then_some(ChartSubject::Droplets);
-        let subjects =
-            ChartSubject::traffic(context).into_iter().chain(droplets).chain(metrics.map(ChartSubject::Metric));
-        let rows = if has_lanes { CHART - 1 } else { CHART };
-        let subjects: Vec<ChartSubject> = subjects.take((area.height / rows).into()).collect();
-        let places = Layout::vertical(vec![Constraint::Fill(1); subjects.len()]).split(area);
-        for (subject, place) in subjects.into_iter().zip(places.iter()) {
-            let values = Charts::new(context).draw(frame, *place, subject);
-            self.cursor.place(context, values);
-        }
+    /// Returns the incident of the selected row, or else the last one.
+    fn incident<'a>(&self, context: &Context<'a>) -> Option<&'a Incident> {
+        let index = self.selected(context).and_then(|row| row.incident());
+        index.and_then(|index| incidents(context).get(index)).or(incidents(context).last())
     }
 
-    fn subject(&self, context: &Context) -> Option<(Option<DropletId>, Timestamp)> {
-        subject(context, self.selected(context).as_deref())
+    /// Returns the droplet that is worth a panel at the cursor, and that moment.
+    fn subject(&self, context: &Context) -> Option<(DropletId, Timestamp)> {
+        let (past, at, row) = (context.recorded?, self.cursor(context)?, self.selected(context));
+        let named = row.as_ref().filter(|row| moment_of(row, context) == at).and_then(EventRow::droplet);
+        let suspects =
+            row.and_then(|row| incidents(context).get(row.incident()?)).into_iter().flat_map(|it| &it.droplets);
+        let has_record = |id: &DropletId| sample_near(past, at, Some(*id)).is_some() || past.final_logs(*id).is_some();
+        let busiest = || Some(sample_near(past, at, None)?.0);
+        Some((named.into_iter().chain(suspects.copied()).find(has_record).or_else(busiest)?, at))
     }
 
     /// Returns the effect that plays the recorded sample at the cursor.
     fn play(&self, context: &Context) -> Option<Effect> {
-        let (droplet, at) = self.subject(context).filter(|_| context.settings.cursor.is_some())?;
-        Some(Effect::Play(sample_near(context.recorded?, at, droplet)?.1.second, droplet))
+        let (droplet, at) = self.subject(context)?;
+        Some(Effect::Play(sample_near(context.recorded?, at, Some(droplet))?.1.second, Some(droplet)))
     }
 
     /// Draws all but the list of events, and returns its area.
     fn draw_around(&mut self, frame: &mut Frame, area: Rect, context: &Context) -> Rect {
-        let lanes = context.recorded.map_or(0, |past| visible_lanes(&past.replay, context).len());
-        let moment = self.subject(context).and_then(|(droplet, at)| Some((droplet?, at)));
-        let is_stacked = moment.is_some() && area.width < WIDE;
-        let top = match area.height {
-            ..MIN_HEIGHT => 0,
-            height if is_stacked => height * 2 / 7,
-            height => height * 3 / 5,
+        let text = headline(context, self.incident(context)).map(|line| wrap(&line, indented(area).width));
+        let (text, subject) = (text.unwrap_or_default(), self.subject(context));
+        let rows = rows_of(&text).min(MAX_HEADLINE_ROWS);
+        self.timeline.show(context, self.cursor(context));
+        let room = if area.height < MIN_HEIGHT { 0 } else { (area.height - rows) * 9 / 16 };
+        let heights =
+            [Constraint::Length(rows), Constraint::Length(self.timeline.height(context, room)), Constraint::Fill(1)];
+        let [top, timeline, below] = Layout::vertical(heights).areas(area);
+        frame.render_widget(Paragraph::new(text), indented(top));
+        let marked = subject
+            .map(|(id, _)| id)
+            .or_else(|| self.selected(context)?.droplet().filter(|_| self.cursor(context).is_some()));
+        self.timeline.draw(frame, timeline, context, marked);
+        let Some((past, subject)) = context.recorded.zip(subject) else { return below };
+        let [list, panel] = match area {
+            _ if area.width >= WIDE => Layout::horizontal([Constraint::Fill(4), Constraint::Fill(3)]).areas(below),
+            _ if area.height >= TALL => Layout::vertical([Constraint::Fill(1); 2]).areas(below),
+            _ => return below,
         };
-        let lanes = if lanes == 0 {
-            0
-        } else {
-            u16::try_from(lanes + 2).unwrap_or(u16::MAX).min(top.saturating_sub(CHART).min(top / 2).max(CHART)).min(top)
-        };
-        let charts = if top - lanes >= CHART { top - lanes } else { 0 };
-        let [charts, lanes, below] =
-            Layout::vertical([Constraint::Length(charts), Constraint::Length(lanes), Constraint::Fill(1)]).areas(area);
-        self.draw_charts(frame, charts, context, !lanes.is_empty());
-        let Some(past) = context.recorded else { return below };
-        if !lanes.is_empty() {
-            let values = draw_lanes(frame, lanes, context, past, moment.map(|(id, _)| id));
-            self.cursor.place(context, values);
-        }
-        let Some(moment) = moment else { return below };
-        let layout = if is_stacked { Layout::vertical } else { Layout::horizontal };
-        let [list, panel] = layout([Constraint::Fill(1); 2]).areas(below);
-        draw_moment(frame, panel, context, past, moment);
+        draw_moment(frame, panel, context, past, subject);
         list
     }
 
     fn open_selected(&self, context: &Context) -> Vec<Effect> {
-        let event = self.selected(context).map(Cow::into_owned);
-        event.map(|event| Effect::Show(Box::new(EventDetails::new(event)))).into_iter().collect()
+        let Some(row) = self.selected(context) else { return Vec::new() };
+        let details = match row.place {
+            Place::Heading(index) => {
+                let Some(incident) = incidents(context).get(index) else { return Vec::new() };
+                let [from, to] = incident.period.map(Timestamp::as_second);
+                let events =
+                    all_events(context).into_iter().rev().filter(|it| (from..=to + 1).contains(&it.at.as_second()));
+                EventDetails::of_incident(row.event, incident.headline(), events.collect())
+            }
+            Place::Alone | Place::Within(_) => EventDetails::new(row.event, row.end),
+        };
+        vec![Effect::Show(Box::new(details))]
     }
 }
 
 impl View for EventsPage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
-        let play = self.play(context).map(|_| (KeyAction::Page("live"), "live then"));
+        let play = self.play(context).map(|_| (KeyAction::Page("live"), "replay"));
+        let is_kept = self.log_scope(context).droplet.is_some_and(|id| context.kept_lines(id).is_some());
         let usual = [
+            (KeyAction::Logs, if is_kept { "last lines" } else { "logs" }),
             (KeyAction::Open, "details"),
-            (KeyAction::Logs, "logs"),
-            (KeyAction::Left, "cursor"),
+            (KeyAction::Left, "earlier"),
             (KeyAction::ShorterRange, ""),
-            (KeyAction::LongerRange, "time range"),
+            (KeyAction::LongerRange, "zoom"),
+            (KeyAction::Export, "save"),
             (KeyAction::Filter, "filter"),
             (KeyAction::Copy, "copy"),
-            (KeyAction::Export, "save"),
         ];
         play.into_iter().chain(usual).collect()
     }
 
     fn handle_key(&mut self, action: KeyAction, context: &Context) -> Option<Vec<Effect>> {
-        let ids: Vec<u64> = matching(context).map(|event| event.id).collect();
+        let ids: Vec<u64> = self.rows(context).iter().map(|row| row.event.id).collect();
+        if let Some(row) = self.selected(context) {
+            self.selection.select(row.event.id);
+        }
         self.selection.update(&ids);
         match action {
             KeyAction::Open => Some(self.open_selected(context)),
-            // Without a cursor, the key opens the present.
+            // Without a recorded moment, the key opens the present.
             KeyAction::Page("live") => self.play(context).map(|effect| vec![effect]),
             KeyAction::Filter => Some(vec![Effect::Show(Box::new(Filter::new(context)))]),
-            KeyAction::Left | KeyAction::Right => Some(self.move_cursor(self.cursor.moved(action, context), context)),
+            KeyAction::Left | KeyAction::Right => {
+                let cursor = self.timeline.moved(self.cursor(context), action == KeyAction::Right, context);
+                Some(self.move_cursor(cursor, context))
+            }
             _ => self.selection.handle_key(action, &ids).then(|| self.follow_selection(context)),
         }
     }
@@ -225,51 +290,61 @@ impl View for EventsPage {
 
     fn log_scope(&self, context: &Context) -> LogScope {
         // The cursor can also be between two events.
-        match self.selected(context).filter(|event| context.settings.cursor.is_none_or(|at| at == event.at)) {
-            Some(event) => LogScope { droplet: event.kind.droplet(), moment: Some(event.at), ..LogScope::default() },
-            None => LogScope { moment: context.settings.cursor, ..LogScope::default() },
+        let row =
+            self.selected(context).filter(|row| context.settings.cursor.is_none_or(|at| at == moment_of(row, context)));
+        let Some(row) = row else { return LogScope { moment: context.settings.cursor, ..LogScope::default() } };
+        let shown = || self.subject(context).map(|(id, _)| id).filter(|id| context.kept_lines(*id).is_some());
+        LogScope {
+            droplet: row.droplet().or_else(shown),
+            moment: Some(moment_of(&row, context)),
+            ..LogScope::default()
         }
     }
 
     fn moment(&self, context: &Context) -> Option<Timestamp> {
-        self.subject(context).map(|(_, at)| at)
+        self.cursor(context)
     }
 
     fn report(&self, context: &Context) -> Option<String> {
-        Some(markdown(context, all_events(context).iter().map(Cow::as_ref)))
+        Some(markdown(context, self.timeline.period(context), self.incident(context), &all_events(context)))
     }
 
     fn copy(&self, context: &Context) -> Vec<(&'static str, String)> {
-        self.selected(context)
-            .map(|event| ("event", add_flags(&event.text(), &context.command_flags())))
-            .into_iter()
-            .collect()
+        let Some(row) = self.selected(context) else { return Vec::new() };
+        let text = match (row.place, self.incident(context)) {
+            (Place::Heading(_), Some(incident)) => incident.headline(),
+            _ => row.events().map(Event::text).collect::<Vec<_>>().join(". "),
+        };
+        vec![("event", add_flags(&text, &context.command_flags()))]
     }
 
     fn export(&self, context: &Context) -> Option<(String, Records)> {
-        let row =
-            |event: Cow<Event>| vec![json!(event.at), json!(event.level()), json!(event.text()), json!(event.count)];
-        let records = Records::new(["at", "level", "text", "count"], matching(context).map(row));
-        Some(("events".to_owned(), records))
+        let row = |event: Event| vec![json!(event.at), json!(event.level()), json!(event.text()), json!(event.count)];
+        let events = all_events(context).into_iter().filter(|event| matches(event, context));
+        Some(("events".to_owned(), Records::new(["at", "level", "text", "count"], events.map(row))))
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let theme = context.theme();
-        let events: Vec<Cow<Event>> = matching(context).collect();
-        let ids: Vec<u64> = events.iter().map(|event| event.id).collect();
+        let (theme, rows) = (context.theme(), self.rows(context));
+        let ids: Vec<u64> = rows.iter().map(|row| row.event.id).collect();
         let area = self.draw_around(frame, area, context);
         let filter = context.filter.trim();
         let title = if filter.is_empty() { "Events".to_owned() } else { format!("Events matching {filter:?}") };
-        let block = panel(theme, title.bold()).title(note(Span::styled(events.len().to_string(), theme.label)));
+        let count = match incidents(context).len() {
+            count @ 1.. if filter.is_empty() => plural(count, "incident"),
+            _ => rows.len().to_string(),
+        };
+        let block = panel(theme, title.bold()).title(note(Span::styled(count, theme.label)));
         let inner = block.inner(area);
         frame.render_widget(block, area);
-        for (row, index) in self.selection.place(frame, inner, context, &ids) {
-            frame.render_widget(event_line(context, &events[index], row.width), row);
+        self.show_last_incident(context, &ids, inner.height);
+        for (place, index) in self.selection.place(frame, inner, context, &ids) {
+            frame.render_widget(rows[index].line(context, place.width), place);
             if self.selection.id() == Some(ids[index]) {
-                frame.buffer_mut().set_style(row, theme.selected);
+                frame.buffer_mut().set_style(place, theme.selected);
             }
         }
-        if events.is_empty() {
+        if rows.is_empty() {
             let text = if filter.is_empty() { NO_EVENTS } else { "No event matches the filter" };
             frame.render_widget(Line::styled(text, theme.label).centered(), inner);
         }

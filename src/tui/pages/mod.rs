@@ -6,6 +6,7 @@ mod clusters;
 mod droplet;
 mod droplets;
 mod events;
+mod kept_lines;
 mod live;
 mod login;
 mod logs;
@@ -15,6 +16,7 @@ mod why;
 
 pub use account::AccountPage;
 pub use droplet::DropletPage;
+pub use kept_lines::KeptLinesPage;
 pub use login::LoginPage;
 pub use logs::LogsPage;
 pub use overview::Overview;

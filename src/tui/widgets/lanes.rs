@@ -1,127 +1,179 @@
-//! A row for each droplet's life, with its CPU usage. Deleted droplets stay.
+//! A row for each name of a droplet, with the CPU usage of all its lives. Deleted droplets stay.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use ratatui::Frame;
-use ratatui::layout::Rect;
-use ratatui::style::{Style, Stylize};
+use ratatui::style::Style;
 use ratatui::text::{Line, Span};
+use unicode_width::UnicodeWidthStr;
 
-use super::chart::Chart;
-use super::{Period, note, panel};
+use super::Period;
+use super::graph::height;
 use crate::control::recording::{Lane, LaneState, Playback};
 use crate::model::cluster::{Busy, DropletId, Metric};
 use crate::tui::format::fit_name;
-use crate::tui::replay_feed::RecordedPast;
+use crate::tui::theme::MetricLimits;
 use crate::tui::view::Context;
 use crate::util::sort::Sort;
 
 const BARS: [&str; 7] = ["▁", "▂", "▃", "▄", "▅", "▆", "▇"];
-const GAP: &str = "░";
+pub const GAP: &str = "░";
 const NAME_WIDTH: usize = 16;
 
-/// Returns the droplets that have existed in the period of the charts.
-pub fn visible_lanes<'a>(replay: &'a Playback, context: &Context) -> Vec<&'a Lane> {
-    let period = Period::new(context);
+/// Returns the droplets that have existed in a period.
+pub fn lanes_within(replay: &Playback, period: Period) -> Vec<&Lane> {
     let start = period.end.checked_sub(period.range).unwrap_or_default();
-    replay.lanes.iter().filter(|lane| lane.gone_by.is_none_or(|at| at > start)).collect()
+    // The newest clones may be younger than the newest sample.
+    let end = period.end.checked_add(period.range / 10).unwrap_or(period.end).as_second();
+    replay
+        .lanes
+        .iter()
+        .filter(|lane| lane.droplet.created_at <= end && lane.gone_by.is_none_or(|at| at > start))
+        .collect()
 }
 
-/// Draws as many lanes as fit. Returns the area of their values, which is below that of the charts.
-pub fn draw_lanes(
-    frame: &mut Frame,
-    area: Rect,
-    context: &Context,
-    past: &RecordedPast,
-    selected: Option<DropletId>,
-) -> Rect {
-    let (theme, chart) = (context.theme(), Chart::new(area, context));
-    let values = chart.graph.area;
-    let all = visible_lanes(&past.replay, context);
-    let lanes = choose(&all, values.height.into(), selected);
-    let rows: Vec<Vec<Span>> =
-        lanes.iter().map(|lane| cells(lane, &past.replay, values.width.into(), context)).collect();
-    let has_gap = rows.iter().flatten().any(|cell| cell.content == GAP);
-    let count = (lanes.len() < all.len()).then(|| format!("{} of {}", lanes.len(), all.len()));
-    let notes: Vec<String> =
-        [past.problem.clone(), has_gap.then(|| format!("{GAP} not recorded")), count].into_iter().flatten().collect();
-    frame.render_widget(
-        panel(theme, "CPU of each droplet".bold()).title(note(Span::styled(notes.join(" · "), theme.label))),
-        area,
-    );
-    // Charts can have two values in a column, and so other borders between their columns.
-    let index = context.settings.cursor.and_then(|at| Period::new(context).column_of(at, chart.capacity()));
-    let cursor = index.map(|index| usize::from(chart.graph.x_of(index).saturating_sub(values.x)));
-    for ((lane, mut cells), row) in lanes.iter().zip(rows).zip(values.rows()) {
-        if let Some(cell) = cursor.and_then(|column| cells.get_mut(column)) {
-            *cell = Span::raw(if cell.content == " " { "│".into() } else { cell.content.clone() });
+/// The rows of a period, each with its lives.
+pub struct LaneRows<'a> {
+    context: &'a Context<'a>,
+    period: Period,
+    rows: Vec<Vec<&'a Lane>>,
+}
+
+/// What a column shows of a droplet. Of several, the last one in this order is drawn.
+#[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
+enum Mark {
+    Absent,
+    Unrecorded,
+    NoValue,
+    Outside(f64),
+    Serving(f64),
+    Removed,
+    Failing,
+    Lost,
+}
+
+impl<'a> LaneRows<'a> {
+    pub fn new(context: &'a Context<'a>, period: Period) -> Self {
+        let (mut rows, mut last_rows) = (Vec::<Vec<&Lane>>::new(), BTreeMap::<&str, usize>::new());
+        for lane in context.recorded.iter().flat_map(|past| lanes_within(&past.replay, period)) {
+            // Two droplets can also have the same name at the same time.
+            let is_free = |index: &usize| {
+                rows[*index]
+                    .last()
+                    .is_some_and(|last| last.gone_by.is_some_and(|at| lane.gone_by.is_none_or(|own| own > at)))
+            };
+            let index = last_rows.get(&*lane.droplet.name).copied().filter(is_free).unwrap_or(rows.len());
+            rows.resize_with(rows.len().max(index + 1), Vec::new);
+            rows[index].push(lane);
+            last_rows.insert(&lane.droplet.name, index);
         }
-        frame.render_widget(Line::from(cells), row);
-        let style = match lane.gone_by {
-            _ if selected == Some(DropletId(lane.droplet.id)) => theme.selected,
-            Some(_) => theme.label,
-            None => Style::new().bold(),
-        };
-        let name = Line::from(vec![
-            Span::styled(fit_name(&lane.droplet.name, NAME_WIDTH), Style::reset().patch(style)),
-            " ".into(),
-        ]);
-        let width = u16::try_from(name.width()).unwrap_or(0);
-        frame.render_widget(name, Rect { x: area.x + 2, width, ..row }.intersection(area));
+        rows.stable_sort_by_key(|lives| {
+            (!lives[0].droplet.is_base, lives[0].droplet.name.len(), &lives[0].droplet.name)
+        });
+        Self { context, period, rows }
     }
-    values
-}
 
-/// If not all fit, the selected one comes first, then those that failed, then the deleted ones. Of a large cluster, only some have
-/// metrics.
-fn choose<'a>(all: &[&'a Lane], most: usize, selected: Option<DropletId>) -> Vec<&'a Lane> {
-    let mut chosen: Vec<(usize, &Lane)> = all.iter().copied().enumerate().collect();
-    chosen.stable_sort_by_key(|(_, lane)| {
-        let has_failed = lane.spans.iter().any(|(_, condition)| *condition == LaneState::Failing);
-        (
-            selected != Some(DropletId(lane.droplet.id)),
-            !has_failed,
-            !lane.droplet.is_base,
-            std::cmp::Reverse(lane.gone_by),
-            lane.cpu.is_empty(),
-        )
-    });
-    chosen.truncate(most);
-    chosen.stable_sort_by_key(|(place, _)| *place);
-    chosen.into_iter().map(|(_, lane)| lane).collect()
-}
+    pub fn count(&self) -> u16 {
+        u16::try_from(self.rows.len()).unwrap_or(u16::MAX)
+    }
 
-fn cells(lane: &Lane, replay: &Playback, columns: usize, context: &Context) -> Vec<Span<'static>> {
-    let (period, theme) = (Period::new(context), context.theme());
-    let from_api =
-        context.cluster.history.droplets.get(&DropletId(lane.droplet.id)).and_then(|it| it.get(&Metric::Cpu));
-    let [from_api, recorded] =
-        [from_api.unwrap_or(&lane.cpu), &lane.cpu].map(|series| period.peaks(series, columns, Busy::High));
-    let born =
-        Timestamp::from_second(lane.droplet.created_at).ok().and_then(|at| period.column_of(at, columns)).unwrap_or(0);
-    let gone = lane.gone_by.and_then(|at| period.column_of(at, columns)).unwrap_or(columns);
-    let has_failed = replay.last_words.iter().any(|words| words.droplet == lane.droplet.id)
-        || lane
-            .spans
-            .iter()
-            .rev()
-            .find(|(_, it)| *it != LaneState::Outside)
-            .is_some_and(|(_, it)| *it == LaneState::Failing);
-    let cell = |column: usize| {
-        let start = period.start_of(column, columns).unwrap_or_default();
-        let end = period.start_of(column + 1, columns).unwrap_or(Timestamp::MAX);
-        let bar = from_api[column]
-            .or(recorded[column])
-            .map(|cpu| BARS[super::graph::height(cpu / 100.0, BARS.len()).clamp(1, BARS.len()) - 1]);
-        match (lane.condition(start, end), bar) {
-            _ if column == gone && has_failed => Span::styled("✗", theme.error),
-            _ if column == gone => Span::styled("▼", theme.capacity),
-            _ if !(born..gone).contains(&column) => " ".into(),
-            (Some(LaneState::Failing), _) => Span::styled("█", theme.error),
-            (Some(LaneState::Outside), bar) => Span::styled(bar.unwrap_or("·"), theme.label),
-            (_, Some(bar)) => Span::styled(bar, theme.calm),
-            (None, None) if !replay.covers(start) => Span::styled(GAP, theme.border),
-            (_, None) => Span::styled("·", theme.label),
+    pub fn name_width(&self) -> u16 {
+        let widest = self.rows.iter().map(|lives| lives[0].droplet.name.width()).max().unwrap_or(0);
+        u16::try_from(widest.min(NAME_WIDTH)).unwrap_or(0)
+    }
+
+    /// Returns the name and the cells of at most this many rows. If not all fit, the last one has the busiest of the rest.
+    pub fn rows(&self, most: usize, columns: usize, marked: Option<DropletId>) -> Vec<(Span<'static>, Line<'static>)> {
+        let theme = self.context.theme();
+        let is_marked = |lives: &[&Lane]| lives.iter().any(|lane| marked == Some(DropletId(lane.droplet.id)));
+        let is_running = |lives: &[&Lane]| lives.iter().any(|lane| lane.gone_by.is_none_or(|at| at > self.period.end));
+        let mut order: Vec<usize> = (0..self.rows.len()).collect();
+        let rank = |lives: &[&Lane]| {
+            let has_values = lives.iter().any(|lane| !lane.cpu.is_empty());
+            Reverse((is_marked(lives), lives.iter().any(|lane| self.has_failed(lane)), is_running(lives), has_values))
+        };
+        let ranks: Vec<_> = self.rows.iter().map(|lives| rank(lives)).collect();
+        order.stable_sort_by_key(|index| ranks[*index]);
+        let rest = order.split_off(if order.len() > most { most.saturating_sub(1) } else { order.len() });
+        order.sort_unstable();
+        let row = |lives: &Vec<&Lane>| {
+            let style = match (is_marked(lives), is_running(lives)) {
+                (true, _) => theme.selected,
+                (false, true) => Style::new().bold(),
+                (false, false) => theme.label,
+            };
+            let name = Span::styled(fit_name(&lives[0].droplet.name, NAME_WIDTH), style);
+            (name, self.cells(lives.iter().copied(), columns, true))
+        };
+        let others = (!rest.is_empty() && most > 0).then(|| {
+            let lives = rest.iter().flat_map(|index| &self.rows[*index]).copied();
+            (Span::styled(format!("{} more", rest.len()), theme.label), self.cells(lives, columns, false))
+        });
+        order.iter().map(|index| row(&self.rows[*index])).chain(others).collect()
+    }
+
+    fn has_failed(&self, lane: &Lane) -> bool {
+        let start = self.period.end.checked_sub(self.period.range).unwrap_or_default();
+        lane.condition(start, self.period.end) == Some(LaneState::Failing) || self.was_lost(lane)
+    }
+
+    /// Returns true if the droplet was deleted after a failure.
+    fn was_lost(&self, lane: &Lane) -> bool {
+        let last = lane.spans.iter().rfind(|(_, state)| *state != LaneState::Outside);
+        let has_final_logs =
+            || self.context.recorded.is_some_and(|past| past.final_logs(DropletId(lane.droplet.id)).is_some());
+        lane.gone_by.is_some() && (last.is_some_and(|(_, state)| *state == LaneState::Failing) || has_final_logs())
+    }
+
+    fn cells<'l>(&self, lives: impl Iterator<Item = &'l Lane>, columns: usize, shows_removals: bool) -> Line<'static> {
+        let mut marks = vec![Mark::Absent; columns];
+        for lane in lives {
+            for (column, mark) in self.marks(lane, columns) {
+                if mark > marks[column] && (shows_removals || mark != Mark::Removed) {
+                    marks[column] = mark;
+                }
+            }
         }
-    };
-    (0..columns).map(cell).collect()
+        let (theme, limits) = (self.context.theme(), MetricLimits::new(Metric::Cpu, &self.context.cluster.policy));
+        let bar = |cpu: f64| BARS[height(cpu / 100.0, BARS.len()) - 1];
+        let cell = |mark| match mark {
+            Mark::Absent => " ".into(),
+            Mark::Unrecorded => Span::styled(GAP, theme.border),
+            Mark::NoValue => Span::styled("·", theme.label),
+            Mark::Outside(cpu) => Span::styled(bar(cpu), theme.label),
+            Mark::Serving(cpu) => Span::styled(bar(cpu), theme.zone(limits.zone(cpu))),
+            Mark::Removed => Span::styled("▼", theme.capacity),
+            Mark::Failing => Span::styled("█", theme.error),
+            Mark::Lost => Span::styled("✗", theme.error),
+        };
+        marks.into_iter().map(cell).collect()
+    }
+
+    /// Returns the columns of one life.
+    fn marks(&self, lane: &Lane, columns: usize) -> Vec<(usize, Mark)> {
+        let (period, id) = (self.period, DropletId(lane.droplet.id));
+        let from_api = self.context.cluster.history.droplets.get(&id).and_then(|it| it.get(&Metric::Cpu));
+        let [from_api, recorded] =
+            [from_api, Some(&lane.cpu)].map(|series| series.map(|it| period.peaks(it, columns, Busy::High)));
+        let cpu = |column: usize| [&from_api, &recorded].into_iter().flatten().find_map(|values| values[column]);
+        let born = Timestamp::from_second(lane.droplet.created_at).ok().and_then(|at| period.column_of(at, columns));
+        let is_within = |at: &Timestamp| period.end.checked_add(period.range / 10).is_ok_and(|end| *at <= end);
+        let gone = lane.gone_by.filter(is_within).and_then(|at| period.column_of(at, columns));
+        let mark = |column: usize| {
+            let start = period.start_of(column, columns).unwrap_or_default();
+            let end = period.start_of(column + 1, columns).or_else(|| period.end.checked_add(period.range / 10).ok());
+            match (lane.condition(start, end.unwrap_or(start)), cpu(column)) {
+                (Some(LaneState::Failing), _) => Mark::Failing,
+                (Some(LaneState::Outside), Some(cpu)) => Mark::Outside(cpu),
+                (_, Some(cpu)) => Mark::Serving(cpu),
+                (None, None) if self.context.recorded.is_some_and(|past| !past.replay.covers(start)) => {
+                    Mark::Unrecorded
+                }
+                (_, None) => Mark::NoValue,
+            }
+        };
+        let end = gone.map(|column| (column, if self.was_lost(lane) { Mark::Lost } else { Mark::Removed }));
+        (born.unwrap_or(0)..gone.unwrap_or(columns)).map(|column| (column, mark(column))).chain(end).collect()
+    }
 }

@@ -15,6 +15,7 @@ mod programs;
 mod progress;
 mod selection;
 mod story;
+mod timeline;
 pub mod value;
 
 pub use autoscaler::Autoscaler;
@@ -23,7 +24,7 @@ pub use charts::{ChartSubject, Charts};
 pub use cursor::TimeCursor;
 pub use droplets::{ColumnSet, DropletTable, PanelGrid, droplet_metrics, droplet_records, public_address};
 pub use graph::Curve;
-pub use lanes::{draw_lanes, visible_lanes};
+pub use lanes::lanes_within;
 pub use moment::{draw_moment, last_lines, sample_near};
 pub use period::{Period, end_with};
 pub use programs::{draw_program_totals, draw_programs};
@@ -37,6 +38,7 @@ use ratatui::widgets::{
 };
 pub use selection::RowSelection;
 pub use story::draw_story;
+pub use timeline::Timeline;
 use unicode_width::UnicodeWidthStr;
 pub use value::Value;
 

@@ -7,9 +7,9 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 
-use super::{note, panel, wrap};
+use super::{note, panel};
 use crate::control::recording::LastWords;
-use crate::io::live::{Gauge, LiveSample, format_bytes};
+use crate::io::live::{Gauge, LiveSample, ProgramUsage, format_bytes};
 use crate::io::logs::Severity;
 use crate::model::cluster::DropletId;
 use crate::tui::format::{clock_or_day, fit};
@@ -21,6 +21,9 @@ use crate::util::sort::Sort;
 const NEAR_S: u64 = 130;
 
 const MAX_PROGRAMS: usize = 4;
+
+/// A sample only has the busiest programs, so the absence of an idle one means nothing.
+const NOTABLE_PERCENT: f64 = 20.0;
 
 /// Returns the recorded sample that is closest to a moment: of this droplet, or else of the busiest one.
 pub fn sample_near(past: &RecordedPast, at: Timestamp, droplet: Option<DropletId>) -> Option<(DropletId, &LiveSample)> {
@@ -46,35 +49,54 @@ pub fn draw_moment(
     let name = lane.map_or_else(|| id.to_string(), |lane| lane.droplet.name.clone());
     let at = sample.and_then(|sample| Timestamp::from_second(sample.second).ok()).unwrap_or(at);
     let version = lane.and_then(|lane| lane.droplet.version.clone());
-    let gone = lane.and_then(|lane| lane.gone_by).map(|at| format!("gone by {}", time(at)));
+    let gone = lane.and_then(|lane| lane.gone_by).map(|at| format!("deleted by {}", time(at)));
     let block = panel(theme, format!("{name} at {}", time(at)).bold())
         .title(note(Span::styled(gone.or(version).unwrap_or_default(), theme.label)));
     let inner = block.inner(area);
-    let words = past.replay.last_words.iter().rfind(|words| words.droplet == id.0);
-    let most = if words.is_some() { MAX_PROGRAMS.min(usize::from(inner.height) / 4 + 1) } else { usize::MAX };
-    let mut lines: Vec<Line> = match sample {
-        Some(sample) => {
-            let row = |name: &str, cpu: &str, memory: &str| format!("{:<15} {cpu:>4} {memory:>8}", fit(name, 15));
-            let programs = sample.programs().take(most).map(|it| {
-                Line::from(row(
-                    &it.name,
-                    &format!("{:.0}%", it.cpu_percent),
-                    &format_bytes(f64::from(it.memory_kib) * 1024.0),
-                ))
-            });
-            let header = (inner.height > 5).then(|| Line::styled(row("PROGRAM", "CPU", "MEMORY"), theme.label));
-            header.into_iter().chain(programs).collect()
-        }
-        None => wrap(
-            &Line::styled("No programs were recorded then. The service keeps them with `record = true`", theme.label),
-            inner.width,
-        ),
-    };
+    let words = past.final_logs(id);
+    let most = if words.is_some() { MAX_PROGRAMS.min(usize::from(inner.height) / 4) } else { usize::MAX };
+    let mut lines = sample.map(|sample| programs(context, past, (id, sample), most)).unwrap_or_default();
     if let Some(words) = words {
-        lines.truncate(if sample.is_some() { lines.len() } else { 0 });
-        lines.extend(last_lines(words, usize::from(inner.height).saturating_sub(lines.len()), context));
+        lines.extend((!lines.is_empty() && inner.height > 12).then(Line::default));
+        lines.push(Line::styled("LAST LOG LINES", theme.label));
+        let rest = last_lines(words, usize::from(inner.height).saturating_sub(lines.len()), context);
+        lines.extend(rest.into_iter().map(|line| Line::styled(fit(&line.to_string(), inner.width.into()), line.style)));
     }
     frame.render_widget(Paragraph::new(lines).block(block), area);
+}
+
+/// Returns the busiest programs of a droplet, and marks those that no other droplet had.
+fn programs(
+    context: &Context,
+    past: &RecordedPast,
+    (id, sample): (DropletId, &LiveSample),
+    most: usize,
+) -> Vec<Line<'static>> {
+    let theme = context.theme();
+    let near = past
+        .live
+        .iter()
+        .filter(|batch| batch.second.abs_diff(sample.second) <= NEAR_S)
+        .flat_map(|batch| &batch.updates);
+    let others: Vec<&LiveSample> = near.filter(|it| it.member.droplet.id != id).flat_map(|it| &it.samples).collect();
+    let row = |name: &str, cpu: &str, memory: &str| format!("{:<15} {cpu:>4} {memory:>8}", fit(name, 15));
+    let line = |program: &ProgramUsage| {
+        let memory = format_bytes(f64::from(program.memory_kib) * 1024.0);
+        let text = row(
+            &program.name,
+            &format!("{:.0}%", program.cpu_percent),
+            if program.memory_kib > 0 { &memory } else { "" },
+        );
+        let is_alone =
+            || !others.is_empty() && !others.iter().flat_map(|it| it.programs()).any(|it| it.name == program.name);
+        if program.cpu_percent >= NOTABLE_PERCENT && is_alone() {
+            Line::from(vec![Span::styled(text, theme.warning), Span::styled("  only here", theme.label)])
+        } else {
+            text.into()
+        }
+    };
+    let header = Line::styled(row("PROGRAM", "CPU", "MEMORY"), theme.label);
+    [header].into_iter().chain(sample.programs().take(most).map(line)).collect()
 }
 
 /// Returns the end of the final logs. If that has no error, the last errors come before it.

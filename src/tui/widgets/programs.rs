@@ -4,14 +4,14 @@ use std::cmp::Reverse;
 
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Rect};
-use ratatui::style::Stylize;
+use ratatui::style::{Style, Stylize};
 use ratatui::text::Line;
 use ratatui::widgets::{Row, Table};
 
 use super::{indented, panel};
 use crate::config::column::Column;
-use crate::io::live::{LiveSample, ProgramTotal, ProgramUsage, format_bytes, sum_programs};
-use crate::model::cluster::Metric;
+use crate::io::live::{Anomaly, LiveSample, ProgramTotal, ProgramUsage, format_bytes, sum_programs};
+use crate::model::cluster::{DropletId, Metric};
 use crate::tui::view::Context;
 use crate::util::sort::Sort;
 
@@ -56,7 +56,7 @@ pub fn draw_program_totals(frame: &mut Frame, area: Rect, context: &Context) {
     }
 }
 
-pub fn draw_programs(frame: &mut Frame, area: Rect, context: &Context, sample: &LiveSample) {
+pub fn draw_programs(frame: &mut Frame, area: Rect, context: &Context, (id, sample): (DropletId, &LiveSample)) {
     let area = draw_border(frame, area, context);
     let Some(scan) = &sample.scan else {
         return frame.render_widget(Line::styled("Cannot list the programs", context.theme().label), area);
@@ -68,7 +68,11 @@ pub fn draw_programs(frame: &mut Frame, area: Rect, context: &Context, sample: &
     let row = |program: &&ProgramUsage| {
         let [memory, count] = sizes(f64::from(program.memory_kib) * 1024.0, program.processes.into());
         let pid = right(if program.processes > 0 { program.pid.to_string() } else { String::new() });
-        Row::new([program.name.to_string().into(), percent(program.cpu_percent), memory, pid, count])
+        let is_odd = context.live.into_iter().flat_map(|live| live.anomalies_of(id)).any(|anomaly| {
+            matches!(anomaly, Anomaly::Runaway { program: odd, .. } | Anomaly::LowMemory { largest: odd, .. } if odd.name == program.name)
+        });
+        let style = if is_odd { context.theme().warning } else { Style::new() };
+        Row::new([program.name.to_string().into(), percent(program.cpu_percent), memory, pid, count]).style(style)
     };
     let header = [
         "PROGRAM".into(),

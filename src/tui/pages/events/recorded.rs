@@ -5,21 +5,27 @@ use std::cmp::Reverse;
 
 use jiff::Timestamp;
 
-use crate::control::recording::{LastWords, RecordedEvent};
-use crate::control::scaling::OperationKind;
+use crate::control::recording::{Incident, LastWords, RecordedEvent};
+use crate::control::scaling::{OperationKind, Outcome};
 use crate::control::worker::{Event, EventKind};
 use crate::model::cluster::DropletId;
 use crate::model::findings::Level;
 use crate::tui::view::Context;
-use crate::tui::widgets::sample_near;
 use crate::util::sort::Sort;
 
 /// A change in the number of droplets belongs to an operation that has started this long before.
 const SAME_CHANGE_S: i64 = 600;
 
+/// The highest bits keep these ids apart from each other, and from those of the worker's events.
+const RECORDED: u64 = 0b100 << 61;
+const FINAL_LOGS: u64 = 0b101 << 61;
+const HEADING: u64 = 0b110 << 61;
+const STEP: u64 = 0b111 << 61;
+
 /// Returns the events of this process and the recorded ones, the newest first.
-pub fn all_events<'a>(context: &'a Context) -> Vec<Cow<'a, Event>> {
-    let Some(replay) = context.recorded.map(|past| &past.replay) else { return context.cluster.all_events().collect() };
+pub fn all_events(context: &Context) -> Vec<Event> {
+    let own = context.cluster.all_events().map(Cow::into_owned);
+    let Some(replay) = context.recorded.map(|past| &past.replay) else { return own.collect() };
     let starts: Vec<i64> =
         replay.events.iter().filter(|event| event.operation.is_some()).map(|event| event.at).collect();
     let is_repeated = |event: &Event| {
@@ -30,58 +36,77 @@ pub fn all_events<'a>(context: &'a Context) -> Vec<Cow<'a, Event>> {
                 .last()
                 .is_some_and(|start| at - start <= SAME_CHANGE_S)
     };
-    let mut recorded: Vec<RecordedEvent> =
-        replay.events.iter().cloned().chain(replay.last_words.iter().map(as_event)).collect();
-    recorded.stable_sort_by_key(|event| event.at);
-    let seconds = recorded.chunk_by(|a, b| a.at == b.at);
-    let recorded =
-        seconds.flat_map(|events| events.iter().enumerate().filter_map(|(place, event)| restore(event, place)));
-    let own = context.cluster.all_events().filter(|event| !is_repeated(event));
-    let mut all: Vec<Cow<Event>> = own.chain(recorded.rev().map(Cow::Owned)).collect();
+    let recorded = number(RECORDED, replay.events.iter().map(|event| (time(event.at), restore(event))));
+    let kept = number(FINAL_LOGS, replay.last_words.iter().map(|words| (time(words.at), describe_kept(words))));
+    let mut all: Vec<Event> = own.filter(|event| !is_repeated(event)).chain(recorded).chain(kept).collect();
     all.stable_sort_by_key(|event| Reverse(event.at.as_second()));
     all
 }
 
-fn as_event(words: &LastWords) -> RecordedEvent {
-    RecordedEvent {
-        at: words.at,
-        level: Level::Warning,
-        text: words.summary(),
-        droplet: Some(words.droplet),
-        operation: None,
+/// Returns true if the event says that the last log lines of a droplet were kept.
+pub fn is_of_final_logs(event: &Event) -> bool {
+    event.id & STEP == FINAL_LOGS
+}
+
+/// Returns the title of an incident as an event.
+pub fn heading(incident: &Incident) -> Event {
+    let (level, droplet, text) = (incident.level, incident.droplets.first().copied(), incident.title.clone());
+    Event {
+        id: id(HEADING, incident.at, 0),
+        at: incident.at,
+        kind: EventKind::Finding { level, droplet, text },
+        count: 1,
     }
 }
 
-/// `place` tells the events of one second apart.
-fn restore(event: &RecordedEvent, place: usize) -> Option<Event> {
-    let (at, droplet) = (Timestamp::from_second(event.at).ok()?, event.droplet.map(DropletId));
-    let kind = match event.operation.as_ref().map(|(key, reason)| (OperationKind::find(key), reason)) {
-        Some((Some(kind), reason)) => EventKind::OperationStarted { kind, droplet, reason: reason.clone() },
-        _ => EventKind::Finding { level: event.level, droplet, text: event.text.clone() },
-    };
-    // No other event has the highest bit.
-    Some(Event { id: (1 << 63) | (at.as_millisecond().unsigned_abs() + place as u64), at, kind, count: 1 })
+/// Returns the steps of an incident as events, the newest first.
+pub fn steps(incident: &Incident) -> Vec<Event> {
+    let steps = incident.steps.iter();
+    number(
+        STEP,
+        steps.map(|it| (it.at, EventKind::Finding { level: it.level, droplet: it.droplet, text: it.text.clone() })),
+    )
 }
 
-/// Returns the moment whose programs are shown, and its droplet if one is worth a panel. Without a cursor, that is the last clone
-/// that has failed.
-pub fn subject(context: &Context, selected: Option<&Event>) -> Option<(Option<DropletId>, Timestamp)> {
-    let past = context.recorded?;
-    let Some(at) = context.settings.cursor else {
-        let words = past.replay.last_words.last()?;
-        return Some((Some(DropletId(words.droplet)), Timestamp::from_second(words.at).ok()?));
+/// Gives ids to events in the order of their time, and returns the newest first.
+fn number(source: u64, events: impl Iterator<Item = (Timestamp, EventKind)>) -> Vec<Event> {
+    let (mut all, mut place) = (Vec::<Event>::new(), 0);
+    for (at, kind) in events {
+        place = if all.last().is_some_and(|last| last.at == at) { place + 1 } else { 0 };
+        all.push(Event { id: id(source, at, place), at, kind, count: 1 });
+    }
+    all.reverse();
+    all
+}
+
+/// `place` tells the events of one second apart.
+fn id(source: u64, at: Timestamp, place: u64) -> u64 {
+    source | (at.as_millisecond().unsigned_abs() + place)
+}
+
+fn time(second: i64) -> Timestamp {
+    Timestamp::from_second(second).unwrap_or_default()
+}
+
+fn describe_kept(words: &LastWords) -> EventKind {
+    let level = if words.log.is_empty() { Level::Warning } else { Level::Info };
+    EventKind::Finding { level, droplet: Some(DropletId(words.droplet)), text: words.summary() }
+}
+
+fn restore(event: &RecordedEvent) -> EventKind {
+    let find = |(key, text): &(String, String)| Some((OperationKind::find_any(key)?, text.clone()));
+    let droplet = event.droplet.map(DropletId);
+    if let Some((kind, reason)) = event.operation.as_ref().and_then(find) {
+        return EventKind::OperationStarted { kind, droplet, reason };
+    }
+    let Some((kind, text)) = event.ended.as_ref().and_then(find) else {
+        return EventKind::Finding { level: event.level, droplet, text: event.text.clone() };
     };
-    let named = selected.filter(|event| event.at == at).and_then(|event| event.kind.droplet());
-    let has_record = |id: &DropletId| {
-        sample_near(past, at, Some(*id)).is_some() || past.replay.last_words.iter().any(|it| it.droplet == id.0)
+    let (kind, outcome) = match event.level {
+        Level::Info if kind == OperationKind::DOWN => (OperationKind::START_DRAINING, Outcome::Done(text)),
+        Level::Done => (kind, Outcome::Done(text)),
+        Level::Info | Level::Warning => (kind, Outcome::Refused(text)),
+        Level::Error => (kind, Outcome::Failed(text)),
     };
-    // The panel stays while the cursor moves, if the cluster has any to show.
-    let last = || {
-        past.replay
-            .last_words
-            .iter()
-            .min_by_key(|words| words.at.abs_diff(at.as_second()))
-            .map(|words| DropletId(words.droplet))
-    };
-    Some((named.filter(has_record).or_else(|| Some(sample_near(past, at, None)?.0)).or_else(last), at))
+    EventKind::OperationEnded { kind, droplet, outcome }
 }

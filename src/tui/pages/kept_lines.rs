@@ -1,0 +1,69 @@
+//! The log lines that were kept of a droplet before it was deleted. It logs in nowhere.
+
+use jiff::Timestamp;
+use ratatui::Frame;
+use ratatui::layout::Rect;
+use ratatui::style::Stylize;
+use ratatui::text::Span;
+use serde_json::json;
+
+use crate::config::keymap::KeyAction;
+use crate::control::recording::LastWords;
+use crate::tui::export::Records;
+use crate::tui::format::date;
+use crate::tui::view::{Context, Effect, Hint, View};
+use crate::tui::widgets::{heading, indented, last_lines, scrollbar, scrolled_text};
+
+pub struct KeptLinesPage {
+    words: LastWords,
+    scroll: u16,
+    height: u16,
+}
+
+impl KeptLinesPage {
+    /// Starts at the last line.
+    pub fn new(words: LastWords) -> Self {
+        Self { words, scroll: u16::MAX, height: 0 }
+    }
+}
+
+impl View for KeptLinesPage {
+    fn title(&self, _context: &Context) -> Option<String> {
+        Some(self.words.name.clone())
+    }
+
+    fn hints(&self, _context: &Context) -> Vec<Hint> {
+        vec![(KeyAction::Up, ""), (KeyAction::Down, "scroll"), (KeyAction::Export, "save")]
+    }
+
+    fn handle_key(&mut self, action: KeyAction, _context: &Context) -> Option<Vec<Effect>> {
+        self.scroll = match action {
+            KeyAction::Logs => return Some(vec![Effect::Close]),
+            KeyAction::Up => self.scroll.saturating_sub(1),
+            KeyAction::Down => self.scroll.saturating_add(1),
+            KeyAction::PageUp => self.scroll.saturating_sub(self.height),
+            KeyAction::PageDown => self.scroll.saturating_add(self.height),
+            KeyAction::First => 0,
+            KeyAction::Last => u16::MAX,
+            _ => return None,
+        };
+        Some(Vec::new())
+    }
+
+    fn export(&self, _context: &Context) -> Option<(String, Records)> {
+        let rows = self.words.lines().map(|line| vec![json!(self.words.name), json!(line)]);
+        Some(("logs".to_owned(), Records::new(["droplet", "text"], rows)))
+    }
+
+    fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
+        let (theme, at) = (context.theme(), Timestamp::from_second(self.words.at).unwrap_or_default());
+        let kept = Span::styled(format!(" kept at {}", date(at, &context.options.zone)), theme.label);
+        let block = heading(theme, format!("Last log lines of {}", self.words.name).bold())
+            .title(kept.into_right_aligned_line());
+        let inner = block.inner(indented(area));
+        frame.render_widget(block, indented(area));
+        self.height = inner.height;
+        let total = scrolled_text(frame, inner, &last_lines(&self.words, usize::MAX, context), &mut self.scroll);
+        scrollbar(frame, theme, inner, self.scroll.into(), inner.height.into(), total);
+    }
+}
