@@ -4,6 +4,7 @@ mod buffer;
 mod errors;
 mod notices;
 mod rows;
+mod tail;
 
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::Paragraph;
 use rows::LogColumns;
 use serde_json::json;
+pub use tail::LogTail;
 
 use crate::config::keymap::KeyAction;
 use crate::io::logs::{LogBatch, LogEnd, LogLine, LogQuery};
@@ -68,6 +70,12 @@ impl LogsPage {
             Self { scope, ..Self::default() },
             LogRequest { cluster: context.settings.cluster, droplet: scope.droplet, query },
         )
+    }
+
+    /// Returns the request for the panel of one droplet.
+    pub fn tail_request(droplet: DropletId, context: &Context) -> LogRequest {
+        let (_, request) = Self::open(LogScope { droplet: Some(droplet), ..LogScope::default() }, context);
+        LogRequest { query: LogQuery { max_past_lines: tail::TAIL_LINES, ..request.query }, ..request }
     }
 
     fn apply_filter(&mut self, context: &Context) {

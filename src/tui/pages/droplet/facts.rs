@@ -1,0 +1,176 @@
+//! The text of a droplet's page. Each value is either in a chart or here.
+
+use ratatui::style::Stylize;
+use ratatui::text::{Line, Span};
+
+use crate::control::worker::{DropletDetail, Quantity};
+use crate::io::cloud::ActionStatus;
+use crate::io::live::{Gauge, LiveSample, format_bytes};
+use crate::model::cluster::{
+    LabelledSeries, Member, Metric, Role, Unit, dollars, elapsed, format_duration, is_reserved_tag,
+};
+use crate::model::findings::Level;
+use crate::tui::format::{UNKNOWN, age, date};
+use crate::tui::live::Live;
+use crate::tui::view::Context;
+use crate::tui::widgets::{fact, value};
+use crate::util::sort::Sort;
+
+const MAX_DISKS: usize = 3;
+const BAR_WIDTH: u8 = 8;
+
+/// Returns all lines, the most useful first.
+pub fn lines(context: &Context, member: &Member, sample: Option<&LiveSample>) -> Vec<Line<'static>> {
+    // The recording has neither the size nor the addresses.
+    let is_present = context.cluster.observation.as_ref().is_some_and(|seen| seen.member(member.droplet.id).is_some());
+    let detail = context.cluster.detail.as_deref().filter(|detail| detail.droplet == member.droplet.id);
+    let detail = detail.filter(|_| !context.live.is_some_and(Live::is_recorded));
+    let mut lines = vec![version(context, member)];
+    lines.extend(is_present.then(|| machine(context, member)).into_iter().flatten());
+    lines.extend(match sample {
+        Some(sample) => live_values(context, sample),
+        None => detail.map(|detail| quantities(context, detail)).unwrap_or_default(),
+    });
+    lines.push(fact(context.theme(), "ID", member.droplet.id.to_string()));
+    lines.extend(is_present.then(|| labels(context, member)).into_iter().flatten());
+    lines.extend(detail.into_iter().flat_map(|detail| actions(context, detail)));
+    lines
+}
+
+fn version(context: &Context, Member { droplet, .. }: &Member) -> Line<'static> {
+    let recorded = || context.recorded?.replay.lane(droplet.id)?.droplet.version.as_deref();
+    let name = droplet.image.as_ref().map(|image| &*image.name).or_else(recorded).unwrap_or(UNKNOWN);
+    fact(context.theme(), "Version", format!("{name}, created {} ago", age(elapsed(droplet.created_at, context.now))))
+}
+
+fn join(parts: &[&str]) -> String {
+    if parts.is_empty() { UNKNOWN.to_owned() } else { parts.join(", ") }
+}
+
+fn machine(context: &Context, member: &Member) -> [Line<'static>; 3] {
+    let (theme, droplet, size) = (context.theme(), &member.droplet, &member.droplet.size);
+    let role = match member.role {
+        _ if context.cluster.group.is_some() => "only watched",
+        Role::Base => "base droplet, never removed",
+        Role::Clone if droplet.is_protected(&context.cluster.spec) => "protected clone, never removed",
+        Role::Clone => "clone",
+        Role::Guest => "guest, never changed by dropscale",
+    };
+    let price = size.price.map_or(UNKNOWN.to_owned(), |price| format!("{}/mo", dollars(price.monthly)));
+    let memory = match size.memory_mib {
+        mib if mib % 1024 == 0 => format!("{} GB", mib / 1024),
+        mib => format!("{mib} MB"),
+    };
+    let mut addresses: Vec<_> = droplet.addresses.iter().collect();
+    addresses.stable_sort_by_key(|address| !address.public);
+    [
+        fact(theme, "Role", role),
+        fact(theme, "Size", format!("{} vCPU, {memory}, {price}", size.vcpus)),
+        fact(theme, "Addresses", join(&addresses.iter().map(|address| &*address.ip).collect::<Vec<_>>())),
+    ]
+}
+
+fn labels(context: &Context, member: &Member) -> [Line<'static>; 3] {
+    let (theme, droplet) = (context.theme(), &member.droplet);
+    let observed_at = context.cluster.observation.as_ref().map_or(context.now, |observation| observation.at);
+    let last_sample =
+        member.last_sample.map_or_else(|| "none".to_owned(), |at| format!("{} old", age(elapsed(at, observed_at))));
+    let tags: Vec<&str> = droplet.tags.iter().map(String::as_str).filter(|tag| !is_reserved_tag(tag)).collect();
+    [
+        fact(theme, "Plan", format!("{} in {}", droplet.size.slug, droplet.region)),
+        fact(theme, "Tags", join(&tags)),
+        fact(theme, "Metrics", last_sample),
+    ]
+}
+
+fn list(sample: &LiveSample, parts: &[(Gauge, &str)]) -> String {
+    let value = |gauge: Gauge| sample.get(gauge).map_or(UNKNOWN.to_owned(), |value| gauge.format(value));
+    parts.iter().map(|(gauge, label)| format!("{} {label}", value(*gauge))).collect::<Vec<_>>().join(", ")
+}
+
+/// Returns what belongs beside the value of a live chart.
+pub fn note(gauge: Gauge, sample: &LiveSample) -> String {
+    match gauge {
+        Gauge::Cpu => list(sample, &[(Gauge::Steal, "steal"), (Gauge::IoWait, "iowait")]),
+        Gauge::Memory => list(sample, &[(Gauge::FreeMemory, "left")]),
+        _ => list(sample, &[(Gauge::Inbound, "in")]),
+    }
+}
+
+fn live_values(context: &Context, sample: &LiveSample) -> Vec<Line<'static>> {
+    let pressure = [(Gauge::CpuPressure, "CPU"), (Gauge::MemoryPressure, "memory"), (Gauge::IoPressure, "I/O")];
+    let mut lines = vec![
+        fact(context.theme(), "Load", list(sample, &[(Gauge::Load, "per vCPU"), (Gauge::Connections, "connections")])),
+        fact(context.theme(), "Waiting for", list(sample, &pressure)),
+    ];
+    let mut disks: Vec<_> = sample.disks.iter().collect();
+    disks.stable_sort_by(|a, b| b.is_read_only.cmp(&a.is_read_only).then(b.percent().total_cmp(&a.percent())));
+    lines.extend(disks.iter().take(MAX_DISKS).map(|it| {
+        let left =
+            if it.is_read_only { "read-only".to_owned() } else { format!("{} left", format_bytes(it.available_bytes)) };
+        disk(context, &it.path, it.percent(), &left)
+    }));
+    lines
+}
+
+fn disk(context: &Context, path: &str, percent: f64, left: &str) -> Line<'static> {
+    let theme = context.theme();
+    let filled =
+        (0..BAR_WIDTH).filter(|part| (f64::from(*part) + 0.5) * 100.0 / f64::from(BAR_WIDTH) < percent).count();
+    Line::from(vec![
+        Span::styled(format!("{:<11} ", format!("Disk {path}")), theme.label),
+        Span::styled("━".repeat(filled), value::style(context, Metric::Disk, percent, false)),
+        Span::styled("─".repeat(usize::from(BAR_WIDTH) - filled), theme.border),
+        format!(" {percent:.0}%").into(),
+        Span::styled(format!("  {left}"), theme.label),
+    ])
+}
+
+/// Returns what is only fetched for this page, and has no chart.
+fn quantities(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
+    let disks = detail.file_systems().into_iter().filter(|it| it.size > 0.0);
+    let left = |free| format!("{} left", Unit::Gigabytes.format(free));
+    let mut lines: Vec<Line> =
+        disks.map(|it| disk(context, &it.path, it.used / it.size * 100.0, &left(it.size - it.used))).collect();
+    for group in &detail.series {
+        let title = match group.quantity {
+            Quantity::FreeDisk | Quantity::DiskSize => continue,
+            Quantity::Memory => "Memory",
+            Quantity::Inbound => "Inbound",
+        };
+        let part = |series: &LabelledSeries| {
+            let label = series.labels.values().cloned().collect::<Vec<_>>().join(" ");
+            Some(format!("{} {label}", group.unit.format(series.samples.last()?.value)))
+        };
+        lines.push(fact(context.theme(), title, group.all.iter().filter_map(part).collect::<Vec<_>>().join(", ")));
+    }
+    lines
+}
+
+fn actions(context: &Context, detail: &DropletDetail) -> Vec<Line<'static>> {
+    let theme = context.theme();
+    let mut lines = vec![Line::default(), "Actions".bold().into()];
+    for action in &detail.actions {
+        let (level, result) = match action.status {
+            ActionStatus::InProgress => (Level::Info, "running".to_owned()),
+            ActionStatus::Errored => (Level::Error, "failed".to_owned()),
+            ActionStatus::Completed => {
+                let time = action.completed_at.map(|end| elapsed(action.started_at, end));
+                (Level::Done, time.map_or_else(String::new, format_duration))
+            }
+        };
+        let (symbol, style) = theme.level(level);
+        lines.push(Line::from(vec![
+            Span::styled(format!("{symbol} "), style),
+            format!("{} ", action.kind).into(),
+            Span::styled(format!("{result}  {}", date(action.started_at, &context.options.zone)), theme.label),
+        ]));
+    }
+    if detail.actions.is_empty() {
+        let text = if detail.actions_at.is_some() { "None recently" } else { UNKNOWN };
+        lines.push(Line::styled(text, theme.label));
+    }
+    let problem = |text: &String| Line::from(vec![Span::styled("! ", theme.warning), text.clone().into()]);
+    lines.extend(detail.problems.iter().map(problem));
+    lines
+}
