@@ -22,6 +22,7 @@ mod dialogs;
 mod input;
 pub mod live;
 mod logs;
+mod nights;
 mod pages;
 mod reboot;
 mod recording;

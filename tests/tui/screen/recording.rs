@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crossterm::event::KeyCode;
-use dropscale::recording::{LastWords, LiveRecorder, Playback, read_live};
+use dropscale::recording::{LastWords, LiveRecorder, Playback, find_incidents, read_live};
 use dropscale::tui::RecordedPast;
 use dropscale::tui::fixtures::{self, Fixture};
 use dropscale::tui::task::Task;
@@ -38,8 +38,9 @@ fn night(droplets: usize, size: (u16, u16)) -> Screen {
     let state = Fixture::new(droplets - 1).build();
     let replay = Arc::new(Playback::new(&recording, &state.clusters[0].history, ""));
     let live = Arc::new(read_live(&[folder.path().to_owned()], key(), [now - 2000, now - 1200]));
+    let incidents = Arc::new(find_incidents(&recording, &replay, &state.clusters[0].policy, fixtures::now()));
     let mut screen = Screen::with(state, fixtures::options(), size);
-    screen.app.set_past(RecordedPast { cluster: 0, replay, live, problem: None });
+    screen.app.set_past(RecordedPast { cluster: 0, replay, incidents, live, problem: None });
     screen.keys("e");
     screen
 }

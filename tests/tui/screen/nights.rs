@@ -1,0 +1,246 @@
+//! Nights with different answers. The real worker scales and records each one in virtual time, and Events is opened afterwards.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use dropscale::cluster::{ClusterSpec, Nonce};
+use dropscale::config::parse_str;
+use dropscale::control::scaling::{Change, Operation};
+use dropscale::control::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
+use dropscale::hook::{CloneHooks, HookCall, HookError, Hooks, Processes};
+use dropscale::recording::{Playback, RecordedPeriod, Recorder, find_incidents, read_live, record_live, record_state};
+use dropscale::release::Deployment;
+use dropscale::simulator::{Scenario, SharedWorld, SimulatedCloud, TokioClock, World};
+use dropscale::tui::fixtures::{self, Fixture};
+use dropscale::tui::{Options, RecordedPast};
+use futures::future::BoxFuture;
+use tempfile::TempDir;
+
+use super::Screen;
+use crate::recording::cluster::{API, HOUR_S, RETENTION, RecordedCluster};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+const SCENARIO: &str = r#"
+description = "four droplets and steady traffic"
+cluster = { clones = 3 }
+metrics = { past = "2h" }
+workload = { base = 170.0, noise = 0.02 }
+versions = [{ name = "web-v3", flaw = "errors" }]
+"#;
+
+const CONFIG: &str = r#"
+[clusters.web]
+tag = "web"
+base_droplet = "web-base"
+snapshot = "web-snapshot"
+clone_prefix = "web"
+load_balancer = "web-lb"
+min = 4
+max = 6
+target.cpu = 60
+"#;
+
+/// Stands for `record = true`.
+#[derive(Debug)]
+struct Recording;
+
+impl Hooks for Recording {
+    fn run(&self, call: HookCall) -> BoxFuture<'static, Result<String, HookError>> {
+        Processes.run(call)
+    }
+
+    fn of_cluster(&self, _name: &str) -> CloneHooks {
+        CloneHooks { records: true, ..CloneHooks::default() }
+    }
+}
+
+struct Night {
+    world: SharedWorld,
+    cluster: ClusterSetup,
+    folder: TempDir,
+    service: Option<(Handle, Arc<Recorder>)>,
+}
+
+impl Night {
+    /// Returns after twenty calm minutes.
+    async fn start(settings: &str) -> Self {
+        let scenario = Scenario::parse(SCENARIO, "night").unwrap();
+        let world =
+            SharedWorld::new(&scenario, 1, Arc::new(TokioClock::starting_at(fixtures::now() - MINUTE * 540))).unwrap();
+        let config = parse_str(&format!("{CONFIG}{settings}"), "night").unwrap();
+        let spec = Arc::new(ClusterSpec { timing: config.cluster().spec.timing.clone(), ..scenario.cluster_spec() });
+        let cluster = ClusterSetup { spec, policy: Arc::clone(&config.cluster().policy), auto: true };
+        let mut night = Self { world, cluster, folder: tempfile::tempdir().unwrap(), service: None };
+        night.start_service("first");
+        night.pass(20).await;
+        night
+    }
+
+    fn start_worker(&self, read_only: bool, range: Duration) -> Handle {
+        let cloud = Arc::new(SimulatedCloud::new(self.world.clone(), Arc::clone(self.world.clock())));
+        let setup = Setup::new(vec![self.cluster.clone()], Arc::new(|| Nonce::new(fastrand::u64(..))));
+        start(cloud, Arc::new(Processes), Setup { read_only, range, focus: read_only.then_some(0), ..setup })
+    }
+
+    fn start_service(&mut self, run: &str) {
+        let (handle, recorder) = (
+            self.start_worker(false, Duration::ZERO),
+            Arc::new(Recorder::new(self.folder.path(), API, run, RETENTION)),
+        );
+        tokio::spawn(record_state(Arc::clone(&recorder), handle.state.clone()));
+        self.service = Some((handle, recorder));
+    }
+
+    async fn stop_service(&mut self) {
+        let (handle, recorder) = self.service.take().unwrap();
+        handle.stop(Duration::ZERO).await;
+        recorder.flush(MINUTE);
+    }
+
+    fn record_programs(&self) {
+        let (handle, recorder) = self.service.as_ref().unwrap();
+        let sources = (Arc::new(self.world.clone()) as _, Arc::clone(self.world.clock()), Arc::new(Recording) as _);
+        record_live(Arc::clone(recorder), handle.state.clone(), sources);
+    }
+
+    async fn pass(&self, minutes: u32) {
+        for _ in 0..minutes {
+            tokio::time::sleep(MINUTE).await;
+            self.service.iter().for_each(|(_, recorder)| recorder.flush(MINUTE));
+        }
+    }
+
+    /// Changes the droplets whose names start like this, and lets some minutes pass.
+    async fn change(&self, name: &str, minutes: u32, change: impl Fn(&mut World, u64)) {
+        self.world.with(|world| {
+            let ids: Vec<u64> = world.droplets().filter(|it| it.name.starts_with(name)).map(|it| it.id).collect();
+            ids.into_iter().for_each(|id| change(world, id));
+        });
+        self.pass(minutes).await;
+    }
+
+    /// Compares the headlines, and returns the first screen of the morning.
+    async fn check(mut self, name: &str) -> Screen {
+        self.stop_service().await;
+        let interface = self.start_worker(true, MINUTE * 60);
+        tokio::time::sleep(MINUTE / 2).await;
+        let state = AppState::clone(&interface.state.borrow());
+        open(name, state, Options { clock: Arc::clone(self.world.clock()), ..fixtures::options() }, self.folder.path())
+    }
+}
+
+fn open(name: &str, state: AppState, options: Options, folder: &Path) -> Screen {
+    let (cluster, mut recording) = (&state.clusters[0], RecordedPeriod::default());
+    let key = dropscale::recording::RecordingKey::new(API, "web", None);
+    recording.read(folder, key, [0, i64::MAX]).unwrap();
+    let replay = Arc::new(Playback::new(&recording, &cluster.history, ""));
+    let incidents = Arc::new(find_incidents(&recording, &replay, &cluster.policy, options.clock.now()));
+    let live = Arc::new(read_live(&[folder.to_owned()], key, [0, i64::MAX]));
+    let mut screen = Screen::with(state, options, (120, 36));
+    screen.app.set_past(RecordedPast { cluster: 0, replay, incidents: Arc::clone(&incidents), live, problem: None });
+    screen.keys("e");
+    for (width, height) in [(80, 24), (200, 60), (120, 36)] {
+        screen.resize(width, height);
+        println!("{name}\n{}", screen.text());
+        incidents.last().inspect(|last| screen.expect(&format!(" {}  ", last.title)));
+    }
+    let mut headlines: Vec<String> = incidents.iter().map(dropscale::recording::Incident::headline).collect();
+    headlines.extend(screen.text().lines().nth(1).filter(|_| incidents.is_empty()).map(|line| line.trim().to_owned()));
+    insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
+        insta::assert_snapshot!(format!("night_{name}"), headlines.join("\n"));
+    });
+    screen
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_runaway_program() {
+    let night = Night::start("replace_unhealthy_after = '3m'").await;
+    night.record_programs();
+    night.pass(1).await;
+    night.change("web002", 3, World::toggle_runaway).await;
+    night.change("web002", 8, |world, id| world.set_errors(id, true)).await;
+    night.change("web002", 14, |world, id| world.set_unhealthy(id, true)).await;
+    let screen = night.check("runaway").await;
+    screen.expect("only here");
+    screen.expect_absent("Scale-up started");
+    screen.expect_absent("Resolved");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bad_release() {
+    let night = Night::start("").await;
+    let (handle, _) = night.service.as_ref().unwrap();
+    let state = Arc::clone(&handle.state.borrow());
+    let seen = state.clusters[0].observation.as_ref().unwrap();
+    let in_use = seen.version_in_use(&night.cluster.spec).unwrap();
+    let id = night.world.with(|world| world.images().iter().find(|it| it.name == "web-v3").unwrap().id);
+    let image = dropscale::cluster::Image { id, name: "web-v3".to_owned(), ..seen.snapshot.clone().unwrap() };
+    let change = Change::Deploy(Deployment::start(&image, &in_use.size.clone(), false, in_use, seen));
+    handle.commands.send(Command::Run { cluster: 0, operation: Operation::requested(change) }).await.unwrap();
+    night.pass(30).await;
+    night.check("release").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_outage_on_all_droplets() {
+    let night = Night::start("").await;
+    night.change("web", 12, |world, id| world.set_errors(id, true)).await;
+    // The charts have to go back further than their hour.
+    night.change("web", 70, |world, id| world.set_errors(id, false)).await;
+    let screen = night.check("database").await;
+    screen.expect("Mon 02:");
+    screen.expect("100");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wave_at_the_maximum() {
+    let night = Night::start("").await;
+    night.change("web-base", 24, |world, _| world.set_load_factor(4.0)).await;
+    night.change("web-base", 12, |world, _| world.set_load_factor(1.0)).await;
+    night.check("wave").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_unrelated_failures() {
+    let night = Night::start("").await;
+    night.change("web001", 6, |world, id| _ = world.power_off(id)).await;
+    night.change("web001", 30, |world, id| _ = world.power_on(id).unwrap()).await;
+    night.change("web003", 8, |world, id| world.set_unhealthy(id, true)).await;
+    night.change("web003", 8, |world, id| world.set_unhealthy(id, false)).await;
+    let mut screen = night.check("unrelated").await;
+    screen.expect("2 incidents");
+    screen.keys("G");
+    screen.expect(" web001 went off");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flapping_droplet() {
+    let night = Night::start("").await;
+    for _ in 0..4 {
+        night.change("web002", 4, |world, id| world.set_unhealthy(id, true)).await;
+        night.change("web002", 8, |world, id| world.set_unhealthy(id, false)).await;
+    }
+    night.check("flapping").await.expect("1 incident ");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gap() {
+    let mut night = Night::start("").await;
+    night.stop_service().await;
+    night.pass(10).await;
+    night.change("web002", 10, |world, id| world.set_errors(id, true)).await;
+    night.change("web002", 20, |world, id| world.set_errors(id, false)).await;
+    night.start_service("second");
+    night.pass(6).await;
+    night.check("gap").await.expect("░ not recorded");
+}
+
+#[test]
+#[ignore = "slow: .ci/run runs it"]
+fn a_quiet_week() {
+    let (folder, week_s) = (tempfile::tempdir().unwrap(), 7 * 24 * HOUR_S - HOUR_S);
+    RecordedCluster::new(3, fixtures::now().as_second() - week_s, folder.path(), "service", RETENTION).pass(week_s);
+    open("quiet", Fixture::new(3).build(), fixtures::options(), folder.path());
+}
