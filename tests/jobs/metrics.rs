@@ -14,7 +14,7 @@ async fn a_total_is_divided_among_the_droplets_whatever_their_number() {
     let mut controller = bench.controller();
     bench.set_backlog("33");
     let first = controller.evaluate().await.unwrap();
-    assert_eq!(first.decision.to_string(), "scale up: backlog/droplet 33, target 8, needs 5 droplets");
+    assert_eq!(first.decision.to_string(), "1 → 5: backlog/droplet 33, target 8");
     bench.autoscale(&mut controller, MINUTE * 120).await;
     assert_eq!((bench.count(), bench.creates()), (5, 4));
 }

@@ -42,8 +42,10 @@ fn it_starts_droplets_before_they_are_needed() {
     for mode in [ForecastMode::On, ForecastMode::Full] {
         let decision = decide_with(&observation, mode);
         assert_eq!((decision.action, decision.desired), (ScalingAction::Up, 8), "{decision}");
-        let text = "scale up: work for 3.7 droplets, it usually grows by up to 100% within 6 minutes: needs 8";
-        assert_eq!(decision.to_string(), text);
+        assert!(
+            decision.to_string().starts_with("4 → 8: the load usually rises by up to 100% within 6m"),
+            "{decision}"
+        );
     }
     let advice = decide_with(&observation, ForecastMode::Advise);
     assert_eq!((advice.desired, advice.forecast.unwrap().droplets), (5, 8));
@@ -67,13 +69,13 @@ fn a_surprise_gets_the_target() {
     let jump = |step: i64| if step < 1 { 700.0 } else { 300.0 };
     let decision = decide_with(&cluster(10, 14, jump), ForecastMode::Full);
     assert_eq!(decision.desired, 12, "{decision}");
-    assert!(decision.to_string().contains("too little like it is known, so it may grow by up to 33%"), "{decision}");
+    assert!(decision.to_string().contains("with a reserve for unusual load"), "{decision}");
 }
 
 #[test]
 fn only_what_is_usually_not_needed_is_removed() {
     let decision = decide_with(&cluster(9, 14, |_| 296.0), ForecastMode::Full);
-    let text = "scale down: work for 3.7 droplets, it usually needs at most 4 droplets in the next 16 minutes";
+    let text = "9 → 4: CPU 33%, and the forecast needs only 4";
     assert_eq!((decision.desired, decision.to_string().as_str()), (4, text));
     let mut young = cluster(9, 14, |_| 300.0);
     young.members[3].droplet.created_at = at(-600);
@@ -107,7 +109,7 @@ fn an_ordinary_fall_is_no_outage() {
 fn a_surprise_that_saturates_the_cluster_gets_one_reserve() {
     let jump = |step: i64| if step < 1 { 1100.0 } else { 300.0 };
     let decision = decide_with(&cluster(9, 14, jump), ForecastMode::Full);
-    assert_eq!(decision.to_string(), "scale up: work for 16.9 droplets: needs 17");
+    assert_eq!(decision.to_string(), "9 → 17: CPU 100%, and a full CPU hides some load");
 }
 
 #[test]

@@ -1,55 +1,147 @@
-//! The sentence of a decision names its cause, and its numbers lead to its count.
+//! The sentence of a decision starts with the change and its cause, is true, and fits a line.
 
-use dropscale::cluster::{Metric, Reading};
-use dropscale::policy::{Reason, decide};
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
+
+use dropscale::cluster::{DropletStatus, Estimate, Health, Member, Metric, Observation, Sample, Series};
+use dropscale::policy::{ForecastMode, Policy, ScalingAction, decide};
 use proptest::prelude::*;
 use regex::Regex;
 
 use super::target::{history, policy, with_history};
-use super::{at, spec};
+use super::{loads, spec};
 
-fn why(steps: &[(f64, f64)], serving: usize) -> Option<String> {
-    let mut seen = with_history(history(Metric::Cpu, steps));
-    seen.members.truncate(serving);
-    let decision = decide(&seen, &spec(), &policy());
-    matches!(decision.reason, Reason::Target { .. }).then(|| decision.why())
+/// A cluster after these steps, each with its droplets, the mean of a metric, and all requests.
+fn after(metric: Metric, steps: &[(f64, f64, f64)]) -> Observation {
+    let history = history(metric, &steps.iter().map(|(serving, value, _)| (*serving, *value)).collect::<Vec<_>>());
+    let requests = history.iter().zip(steps).map(|(sample, (.., rate))| Sample { at: sample.at, value: *rate });
+    Observation { requests: Arc::new(Series::new(requests)), ..with_history(history) }
+}
+
+/// Half an hour in which CPU and requests have moved evenly between two values, and then stayed for 12 minutes.
+fn moving(serving: f64, cpu: [f64; 2], requests: [f64; 2]) -> Observation {
+    let between = |[from, to]: [f64; 2], step: i32| from + (to - from) * f64::from(step.min(9)) / 9.0;
+    after(Metric::Cpu, &(0..16).map(|step| (serving, between(cpu, step), between(requests, step))).collect::<Vec<_>>())
+}
+
+fn sentence(seen: &Observation) -> String {
+    decide(seen, &spec(), &policy()).describe(seen)
 }
 
 #[test]
-fn a_value_that_differs_from_the_table_says_which_it_is() {
-    let mut seen = with_history(history(Metric::Cpu, &[(4.0, 84.0); 10]));
-    for (mean, text) in [(84.2, "CPU 84%, target"), (65.0, "CPU 84% in the last sample, target")] {
-        for member in &mut seen.members {
-            member.readings.insert(Metric::Cpu, Reading { value: mean, at: at(-60) });
-        }
-        assert!(decide(&seen, &spec(), &policy()).why().starts_with(text));
+fn requests_are_the_cause_only_if_they_moved_with_the_load() {
+    for (cpu, requests, text) in [
+        ([55.0, 70.0], [200.0, 250.0], "4 → 5: requests rose to 250/s, CPU 70%"),
+        ([55.0, 70.0], [200.0, 200.0], "4 → 5: CPU rose to 70%, target 60%"),
+        ([50.0, 70.0], [200.0, 222.0], "4 → 5: CPU rose to 70%, target 60%"),
+        ([55.0, 40.0], [200.0, 144.0], "4 → 3: requests fell to 144/s, CPU 40%"),
+        ([55.0, 40.0], [144.0, 200.0], "4 → 3: CPU fell to 40%, target 60%"),
+        ([40.0, 40.0], [144.0, 144.0], "4 → 3: CPU 40%, target 60%"),
+    ] {
+        assert_eq!(sentence(&moving(4.0, cpu, requests)), text);
     }
 }
 
 #[test]
-fn lost_droplets_are_the_cause_and_not_the_load() {
-    assert_eq!(why(&[(6.0, 58.0); 10], 5).unwrap(), "only 5 of 6 droplets still serve, and CPU needs 6");
+fn a_short_response_time_is_not_the_cause_of_a_removal() {
+    let mut seen = moving(8.0, [40.0, 25.0], [230.0, 144.0]);
+    for sample in &mut seen.history {
+        sample.values.insert(Metric::ResponseTime, Estimate::exact(97.0));
+    }
+    let policy = Policy { targets: BTreeMap::from([(Metric::Cpu, 60.0), (Metric::ResponseTime, 250.0)]), ..policy() };
+    let decision = decide(&seen, &spec(), &policy);
+    assert_eq!(decision.describe(&seen), "8 → 7: requests fell to 144/s, CPU 25%");
+    assert_eq!(decision.logged_reason().to_string(), "CPU 25%, target 60%");
 }
+
+#[test]
+fn lost_droplets_are_the_cause_and_not_the_load() {
+    let with = |change: fn(&mut Vec<Member>)| {
+        let mut seen = moving(4.0, [58.0; 2], [200.0; 2]);
+        change(&mut seen.members);
+        sentence(&seen)
+    };
+    assert_eq!(with(|all| all[2].droplet.status = DropletStatus::Off), "4 → 5: web002 is off, CPU 77% expected");
+    assert_eq!(with(|all| all[2].health = Health::Unhealthy), "4 → 5: web002 failed, CPU 77% expected");
+    assert_eq!(with(|all| all[2].attached = false), "4 → 5: web002 is detached, CPU 77% expected");
+    assert_eq!(with(|all| all.truncate(3)), "3 → 4: only 3 of 4 droplets still serve, CPU 77% expected");
+}
+
+fn any_cluster() -> impl Strategy<Value = (Observation, Policy)> {
+    let targets = [
+        (Metric::Cpu, 60.0),
+        (Metric::Load, 60.0),
+        (Metric::Requests, 40.0),
+        (Metric::OutboundBandwidth, 50.0),
+        (Metric::ResponseTime, 50.0),
+        (Metric::Memory, 80.0),
+    ];
+    let modes = [ForecastMode::Off, ForecastMode::On, ForecastMode::Full];
+    let steps = prop::collection::vec((2..60_u8, 1.0..100.0_f64, 1.0..50_000.0_f64), 1..14);
+    let parts =
+        (prop::sample::select(targets.to_vec()), prop::sample::select(modes.to_vec()), steps, 0..6_usize, 1..60_usize);
+    parts.prop_map(|((metric, target), forecast, steps, trouble, name_length)| {
+        let steps: Vec<_> =
+            steps.into_iter().map(|(halves, value, rate)| (f64::from(halves) / 2.0, value, rate)).collect();
+        let mut seen = after(metric, &steps);
+        let last = seen.members.last_mut().unwrap();
+        last.droplet.name = "w".repeat(name_length);
+        match trouble {
+            0 => last.droplet.status = DropletStatus::Off,
+            1 => last.health = Health::Unhealthy,
+            2 => seen.history.last_mut().unwrap().missing = 1,
+            _ => {}
+        }
+        (seen, Policy { targets: BTreeMap::from([(metric, target)]), forecast, min: 2, max: 40, ..policy() })
+    })
+}
+
+static STATISTICS: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"\.[0-9]+ droplet|certain|±|sampled|last sample").unwrap());
+static COUNTED: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new("^no change: CPU ([0-9]+)%(?: expected)?, target 60%, needs ([0-9]+) droplets?$").unwrap()
+});
 
 proptest! {
     #[test]
-    fn a_reader_can_calculate_the_count(steps in prop::collection::vec((10..120_u8, 1.0..100.0_f64), 1..12), lost in 0..2_usize) {
-        let steps: Vec<(f64, f64)> = steps.into_iter().map(|(tenths, cpu)| (f64::from(tenths) / 10.0, cpu)).collect();
-        let serving = with_history(history(Metric::Cpu, &steps)).members.len().saturating_sub(lost).max(1);
-        let text = why(&steps, serving).unwrap();
-        let lost = Regex::new("^only ([0-9]+) of ([0-9]+) droplets still serve, and CPU needs ([0-9]+)$").unwrap();
-        let counted = Regex::new("^CPU (?:was )?(just over )?([0-9]+)%(?: with ([0-9.]+) droplets?)?, target 60%, needs ([0-9]+) droplets?(.*)").unwrap();
-        if let Some(found) = lost.captures(&text) {
-            let [now, before, needed] = [1, 2, 3].map(|index| found[index].parse::<usize>().unwrap());
-            prop_assert!(now == serving && now < needed && needed <= before, "{text}");
-            return Ok(());
+    fn a_reason_starts_with_the_change_and_fits_80_columns((seen, policy) in any_cluster()) {
+        let decision = decide(&seen, &spec(), &policy);
+        // A refusal comes with advice of any length.
+        let text = if decision.action == decision.wanted { decision.describe(&seen) } else { format!("no change: {}", decision.why()) };
+        let start = match decision.action {
+            ScalingAction::Up => format!("{} → {}: ", seen.count(), seen.count() + decision.change()),
+            ScalingAction::Down => format!("{} → {}: ", seen.count(), seen.count() - decision.change()),
+            ScalingAction::NoChange => "no change: ".to_owned(),
+        };
+        prop_assert!(text.starts_with(&start) && text.matches('→').count() <= 1, "{text}");
+        prop_assert!(text.chars().count() <= 80 && !text.ends_with('…') && !STATISTICS.is_match(&text), "{text}");
+    }
+
+    #[test]
+    fn a_reason_is_true((seen, policy) in any_cluster()) {
+        let decision = decide(&seen, &spec(), &policy);
+        let (text, (now, earlier)) = (decision.describe(&seen), seen.requests.samples().split_last().unwrap());
+        for (verb, sign) in [("rose", 1.0), ("fell", -1.0)] {
+            let has_moved = earlier.iter().any(|then| (now.value - then.value) * sign > 0.0)
+                && text.contains(&format!("{verb} to {}", Metric::Requests.format(now.value)));
+            prop_assert!(has_moved || !text.contains(&format!("requests {verb}")), "{text}");
         }
-        let found = counted.captures(&text).ok_or_else(|| TestCaseError::fail(text.clone()))?;
-        let number = |index| found.get(index).map(|it| it.as_str().parse::<f64>().unwrap());
-        let (value, needed) = (number(2).unwrap(), number(4).unwrap());
-        let count = |value: f64| (value * number(3).unwrap_or(serving as f64) / 60.0 - 1e-6).ceil().max(1.0);
-        // Only "just over" may need more than the printed value does, and only rounding up may need less.
-        let highest = count(if found.get(1).is_some() { value + 0.5 } else { value });
-        prop_assert!((count(value - 0.5)..=highest).contains(&needed) || found[5].contains("a full CPU"), "{text}");
+        if let Some((_, numbers)) = COUNTED.captures(&text).map(|found| found.extract::<2>()) {
+            let [value, needed] = numbers.map(|number| number.parse::<f64>().unwrap());
+            let count = |value: f64| (value * decision.serving as f64 / 60.0).ceil().max(1.0);
+            prop_assert!((count(value - 0.5)..=count(value + 0.5)).contains(&needed), "{text}");
+        }
+    }
+
+    #[test]
+    fn thresholds_fit_80_columns(load in 0.0..2.0_f64, count in 1..5_usize) {
+        let mut seen = loads(&vec![load; count]);
+        let metrics = [Metric::Load, Metric::Cpu, Metric::Memory, Metric::OutboundBandwidth];
+        for member in &mut seen.members {
+            member.readings = metrics.map(|metric| (metric, member.readings[&Metric::Load])).into();
+        }
+        let [scale_up, scale_down] = [1.2, 0.6].map(|limit| metrics.map(|metric| (metric, limit)).into());
+        let why = decide(&seen, &spec(), &Policy { scale_up, scale_down, ..super::policy() }).why();
+        prop_assert!(why.chars().count() <= 67 && !why.is_empty() && !why.ends_with('…'), "{why}");
     }
 }

@@ -55,7 +55,7 @@ fn outcome(steps: &[(f64, f64)]) -> (usize, String) {
 #[test]
 fn it_adds_as_many_droplets_as_are_needed_at_once() {
     let (desired, text) = outcome(&[(8.0, 84.0); 10]);
-    assert_eq!((desired, text.as_str()), (12, "scale up: CPU 84%, target 60%, needs 12 droplets"));
+    assert_eq!((desired, text.as_str()), (12, "8 → 12: CPU 84%, target 60%"));
     assert_eq!(outcome(&[(8.0, 60.0); 10]).0, 8, "the target itself is fine");
     assert_eq!(outcome(&[(1.0, 20.0); 10]).0, 1, "one droplet always stays");
 }
@@ -64,15 +64,11 @@ fn it_adds_as_many_droplets_as_are_needed_at_once() {
 fn the_explanation_fits_the_number_of_droplets() {
     let mut steps = vec![(4.0, 90.0); 9];
     steps.push((4.0, 70.0));
-    assert_eq!(
-        outcome(&steps).1,
-        "scale up: CPU 70%, target 60%, needs 5 droplets",
-        "an earlier need is no reason to add"
-    );
-    assert_eq!(outcome(&[(3.0, 60.3); 10]).1, "scale up: CPU just over 60%, target 60%, needs 4 droplets");
+    assert_eq!(outcome(&steps).1, "4 → 5: CPU 70%, target 60%", "an earlier need is no reason to add");
+    assert_eq!(outcome(&[(3.0, 60.3); 10]).1, "3 → 4: CPU is just above its target of 60%");
     let scaled = Observation { history: cluster(&[(2.0, 31.0); 10]).history, ..loads(&[0.5; 3]) };
     let text = decide_with(&scaled, &policy()).to_string();
-    assert_eq!(text, "scale down: CPU was 31% with 2 droplets, target 60%, needs 2 droplets");
+    assert_eq!(text, "3 → 2: CPU 21% expected, target 60%");
 }
 
 #[test]
@@ -92,9 +88,9 @@ fn it_scales_down_only_to_what_was_needed_in_the_last_ten_minutes() {
     let (desired, text) = outcome(&steps);
     assert_eq!(desired, 10, "{text}");
     assert!(text.starts_with("no change: CPU 30%"), "{text}");
-    assert!(text.ends_with("but 10 were needed 11m ago"), "{text}");
+    assert!(text.ends_with("but 10 droplets were needed 11m ago"), "{text}");
     steps.extend([(10.0, 30.0); 40]);
-    assert_eq!(outcome(&steps), (5, "scale down: CPU 30%, target 60%, needs 5 droplets".to_owned()));
+    assert_eq!(outcome(&steps), (5, "10 → 5: CPU 30%, target 60%".to_owned()));
 }
 
 #[test]
@@ -103,7 +99,7 @@ fn a_fluctuating_load_keeps_room_for_its_peaks() {
     let fluctuating: Vec<_> = (0..31).map(|i| (4.0, if i % 4 < 2 { 30.0 } else { 50.0 })).collect();
     let (calm, busy) = (outcome(&steady), outcome(&fluctuating));
     assert_eq!(calm.0, 4, "{}", calm.1);
-    assert!(busy.0 > 4 && busy.1.contains("with room for peaks"), "{}", busy.1);
+    assert!(busy.0 > 4 && busy.1.contains("room for peaks"), "{}", busy.1);
 }
 
 #[test]
@@ -120,7 +116,7 @@ fn several_targets_need_the_most_demanding_one() {
     }
     let policy = Policy { targets: BTreeMap::from([(Metric::Cpu, 60.0), (Metric::Requests, 100.0)]), ..policy() };
     let decision = decide_with(&observation, &policy);
-    assert_eq!(decision.to_string(), "scale up: Reqs/droplet 150/s, target 100/s, needs 6 droplets");
+    assert_eq!(decision.to_string(), "4 → 6: Reqs/droplet 150/s, target 100/s");
 }
 
 #[test]

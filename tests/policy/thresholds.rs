@@ -43,7 +43,7 @@ const CASES: &[Case] = &[
         |_| {},
         ScalingAction::Down,
         ScalingAction::Down,
-        "beyond their scale-down thresholds",
+        " is below 30%",
     ),
     (
         "one metric that is not calm prevents scaling down",
@@ -84,7 +84,7 @@ const CASES: &[Case] = &[
         },
         ScalingAction::Down,
         ScalingAction::Down,
-        "beyond their scale-down thresholds",
+        " is below 30%",
     ),
     (
         "the cooldown delays scaling",

@@ -27,7 +27,7 @@ pub fn events() -> Vec<Example> {
     let all = [
         EventKind::Autoscaling { on: true },
         EventKind::AutoscalingRefused(Refusal::ReadOnly),
-        EventKind::OperationStarted { kind, droplet, reason: decision.why() },
+        EventKind::OperationStarted { kind, droplet, reason: decision.to_string() },
         EventKind::Recommendation { decision, is_autoscaling: false },
         ended(Outcome::Done(s("web002 is serving"))),
         ended(Outcome::Refused(Refusal::AtMaximum { max: 4, off: 0 }.to_string())),

@@ -106,12 +106,10 @@ async fn it_doubles_once_and_the_old_samples_of_the_api_do_not_undo_that() {
     let stage = steady(55, "max = 40\nfast_path = true", Reach::All).await;
     stage.multiply_load(2.0);
     stage.time_until(8, false).await;
-    assert!(
-        stage.cluster().events.iter().any(|event| event.text().contains("most droplets are at their limit, needs 8"))
-    );
+    assert!(stage.cluster().events.iter().any(|event| event.text().contains("4 → 8: live CPU")));
     sleep(MINUTE * 9).await;
     let events = stage.cluster().events;
-    assert_eq!(events.iter().filter(|event| event.text().contains("started: live CPU")).count(), 1, "{events:#?}");
+    assert_eq!(events.iter().filter(|event| event.text().contains(": live CPU")).count(), 1, "{events:#?}");
     assert_eq!(started(&stage.cluster(), OperationKind::DOWN), 0);
 }
 
@@ -128,7 +126,7 @@ async fn without_a_cooldown_it_still_measures_the_new_droplets_first() {
         let events = stage.cluster().events;
         let last =
             |text: &str| events.iter().filter(|it| it.text().contains(text)).map(|it| it.at.as_second()).max().unwrap();
-        let waited_s = last("started: live CPU") - last("Scale-up finished");
+        let waited_s = last(": live CPU") - last("Scale-up finished");
         assert!((29..60).contains(&waited_s), "{waited_s}: {events:#?}");
     }
 }

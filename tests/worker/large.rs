@@ -147,7 +147,7 @@ async fn failed_readings_prevent_scaling_down_and_droplets_outside_the_sample_do
     let account = Account::new(300);
     let calm = account.controller(&[]).evaluate().await.unwrap().decision;
     assert_eq!(calm.wanted, ScalingAction::Down, "{calm}");
-    assert!(calm.to_string().contains("of 300 sampled: "), "{calm}");
+    assert!(calm.rules.iter().any(|rule| rule.serving < calm.serving), "{calm}");
     let mut has_failed = false;
     account.world.with(|world| {
         world.inject(move |call| {

@@ -141,7 +141,7 @@ fn status_starts_with_the_keys_of_scale_go() {
     assert_eq!(document["clusterMetrics"]["freeMemory"].to_string(), "1200");
     assert_eq!(document["clusterMetrics"]["valid"], true);
     assert_eq!((&document["scaleUp"], &document["scaleDown"]), (&json!(true), &json!(false)));
-    assert!(document["recommendation"].as_str().unwrap().starts_with("scale up: Load per vCPU"));
+    assert!(document["recommendation"].as_str().unwrap().starts_with("2 → 3: Load per vCPU"));
 }
 
 #[test]
@@ -245,7 +245,7 @@ fn status_shows_units_thresholds_ages_reasons_and_prices() {
         "Free memory 1200 MB < 800 MB > 900 MB",
         "45s",
         "web001 2 clone active healthy 0.50 1200 MB 0.2 Mbps 45s $12.00/mo",
-        "scale up: Load per vCPU 0.50 is above 0.35\n",
+        "2 → 3: Load per vCPU 0.50 is above 0.35\n",
         "4990 of 5000 API requests left this hour",
     ] {
         assert!(text.contains(part), "{part:?} is missing from\n{text}");

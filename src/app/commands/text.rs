@@ -1,5 +1,7 @@
 //! The human-readable output of commands.
 
+mod decision;
+
 use std::fmt::Write;
 use std::time::Duration;
 
@@ -17,7 +19,7 @@ use crate::model::cluster::{
     Cost, Health, Member, Metric, Observation, Price, Scope, elapsed, format_duration, plural,
 };
 use crate::model::findings::{Level, group_findings};
-use crate::model::policy::{Decision, Policy, Rule, ScalingAction, Vote};
+use crate::model::policy::{Policy, Rule};
 use crate::model::release::{NextStep, ReleaseProgress};
 use crate::util::text::{fit, fit_name, wrap_words};
 
@@ -200,11 +202,12 @@ pub fn status(
         let _ = writeln!(text, "Next limits: {next}");
     }
     text.push('\n');
-    text += &rules(decision, style);
+    text += &decision::rules(decision, style);
     text.push('\n');
     text += &members(observation, &decision.rules, style).render(style);
+    text += &decision::note_on_values(decision, spec.timing.metrics_window, style);
     text.push('\n');
-    text += &self::decision(decision, observation, style);
+    text += &decision::sentence(decision, observation, style);
     let situation = evaluation.situation(spec);
     if let Some(remark) = outlook(decision, situation).remark(situation) {
         let _ = writeln!(text, "{}", safe(&command_flags.complete(&remark), style));
@@ -246,74 +249,6 @@ pub fn level(level: Level) -> (&'static str, Ink) {
         Level::Info => ("note", Ink::Faint),
         Level::Warning => ("warning", Ink::Warning),
         Level::Error => ("error", Ink::Bad),
-    }
-}
-
-/// Returns a decision in one line.
-fn decision(decision: &Decision, observation: &Observation, style: Style) -> String {
-    let ink = match decision.action {
-        ScalingAction::Up => Ink::Warning,
-        ScalingAction::Down => Ink::Good,
-        ScalingAction::NoChange => Ink::Strong,
-    };
-    format!("{}\n", style.paint(ink, &safe(&decision.describe(observation), style)))
-}
-
-fn rules(decision: &Decision, style: Style) -> String {
-    if decision.rules.is_empty() {
-        return "No targets are set.\n".to_owned();
-    }
-    if decision.rules.iter().any(|rule| rule.target.is_some()) {
-        return targets(decision, style);
-    }
-    let mut table = TextTable::new(&["METRIC", "VALUE", "SCALE UP", "SCALE DOWN", "WITH ONE LESS", "RESULT", "AGE"])
-        .fitted("RESULT", &["WITH ONE LESS", "AGE"]);
-    for rule in &decision.rules {
-        let metric = rule.metric;
-        let threshold = |threshold: Option<f64>, is_up: bool| {
-            let sign = if metric.is_busier(1.0, 0.0) == is_up { ">" } else { "<" };
-            plain(threshold.map_or_else(|| "off".to_owned(), |value| format!("{sign} {}", metric.format(value))))
-        };
-        let projected = rule.projected.map_or_else(String::new, |projected| metric.format(projected.value));
-        let is_too_busy = rule.projected.is_some_and(|projected| projected.too_busy);
-        table.row(vec![
-            plain(metric.title()),
-            plain(rule.value.map_or_else(|| "unknown".to_owned(), |value| metric.format_mean(value, rule.margin))),
-            threshold(rule.up, true),
-            threshold(rule.down, false),
-            (projected, is_too_busy.then_some(Ink::Warning)),
-            vote(rule),
-            plain(rule.at.map_or_else(String::new, |at| age(at, decision.at))),
-        ]);
-    }
-    table.render(style)
-}
-
-fn targets(decision: &Decision, style: Style) -> String {
-    let mut table = TextTable::new(&["METRIC", "VALUE", "TARGET", "RESULT", "AGE"]);
-    for rule in &decision.rules {
-        let format = |value: Option<f64>| value.map_or_else(|| "unknown".to_owned(), |value| rule.metric.format(value));
-        table.row(vec![
-            plain(rule.metric.title()),
-            plain(format(rule.value)),
-            plain(format(rule.target)),
-            vote(rule),
-            plain(rule.at.map_or_else(String::new, |at| age(at, decision.at))),
-        ]);
-    }
-    table.render(style)
-}
-
-fn vote(rule: &Rule) -> Cell {
-    match rule.vote {
-        Vote::Up => ("scale up".to_owned(), Some(Ink::Warning)),
-        Vote::Down => ("scale down".to_owned(), Some(Ink::Good)),
-        Vote::NoChange => plain("no change"),
-        Vote::Unknown => match rule.explain_unknown() {
-            Some(cause) => (format!("unknown ({cause})"), Some(Ink::Bad)),
-            None => (format!("unknown (data from {} of {})", rule.known, rule.serving), Some(Ink::Bad)),
-        },
-        Vote::Ignored => ("ignored: out of reach for this size".to_owned(), Some(Ink::Faint)),
     }
 }
 

@@ -91,13 +91,8 @@ impl Journal {
     pub(crate) fn record_operation(&self, operation: &Operation, recent: RecentRequests, report: Reporter) -> Reporter {
         let Some(writer) = self.writer.clone() else { return report };
         let (cluster, account, clock) = (self.cluster.clone(), self.account.clone(), self.clock.clone());
-        if let Some(decision) = &operation.decision {
-            let record = Record::from_decision(
-                &cluster,
-                decision,
-                operation.why.clone().unwrap_or_else(|| decision.why()),
-                operation.kind(),
-            );
+        if let Some((decision, why)) = operation.decision.as_ref().zip(operation.explanation()) {
+            let record = Record::from_decision(&cluster, decision, why, operation.kind());
             writer.write(Record { account: account.clone(), ..record });
         }
         let (steps, shortfall) = (Mutex::new(Steps::default()), operation.shortfall.clone());

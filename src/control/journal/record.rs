@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::Author;
 use crate::control::scaling::{CloneProgress, OperationKind, OperationState, Outcome};
 use crate::io::cloud::SentRequest;
-use crate::model::policy::Decision;
+use crate::model::policy::{Decision, Explanation};
 
 /// The version of the format, which is the first field of each line.
 const VERSION: u32 = 1;
@@ -106,11 +106,11 @@ impl Record {
     }
 
     /// A decision that leads to an operation of this kind.
-    pub(super) fn from_decision(cluster: &str, decision: &Decision, why: String, kind: &OperationKind) -> Self {
+    pub(super) fn from_decision(cluster: &str, decision: &Decision, why: Explanation, kind: &OperationKind) -> Self {
         Self {
             kind: Some(kind.key.to_owned()),
             text: Some(decision.sentence(&why)),
-            reason: Some(why),
+            reason: Some(why.cause),
             decision: serde_json::to_value(decision).ok(),
             ..Self::new(decision.at, cluster, RecordKind::Evaluation)
         }

@@ -118,7 +118,7 @@ mod tests {
             count: 1,
             serving,
         };
-        Record::from_decision("web", &decision, decision.why(), OperationKind::UP)
+        Record::from_decision("web", &decision, decision.explain(None), OperationKind::UP)
     }
 
     #[test]

@@ -84,7 +84,7 @@ pub(crate) fn due_operation(decision: &Arc<Decision>, situation: Situation<'_>) 
     Some(Operation {
         change,
         decision: Some(Arc::clone(decision)),
-        why: Some(decision.why_in(observation)),
+        why: Some(decision.explain(Some(observation))),
         shortfall: None,
     })
 }

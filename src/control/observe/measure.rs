@@ -150,13 +150,14 @@ impl ClusterObserver {
         }
         observation.history = self.calculate_load(observation);
         self.fill_in_custom_metrics(observation);
-        if self.selection.has_forecast {
+        // Without a forecast, they only tell the cause of a scaling.
+        if self.selection.has_forecast || observation.requests.is_empty() {
             self.update_requests(now);
             observation.requests = Arc::clone(&self.requests);
         }
     }
 
-    /// Adds the latest requests to those of the last two weeks.
+    /// Adds the latest requests to the earlier ones, which a forecast keeps for two weeks.
     fn update_requests(&mut self, now: Timestamp) {
         let needed = schedule::decision_range(&self.spec.timing);
         let before = |time: Duration| now.checked_sub(time).unwrap_or(now);
@@ -166,7 +167,7 @@ impl ClusterObserver {
         let latest = latest.into_iter().flatten().filter(|sample| sample.at <= until);
         let requests = Arc::make_mut(&mut self.requests);
         requests.merge(latest.copied());
-        requests.forget_before(before(FORECAST_RANGE + needed));
+        requests.forget_before(before(if self.selection.has_forecast { FORECAST_RANGE + needed } else { needed }));
     }
 
     fn calculate_load(&self, observation: &Observation) -> Vec<LoadSample> {

@@ -8,7 +8,7 @@ use serde::{Serialize, Serializer};
 use super::{Change, Phase};
 use crate::compat::scaling as released;
 use crate::model::cluster::DropletId;
-use crate::model::policy::{Decision, ScalingAction};
+use crate::model::policy::{Decision, Explanation, ScalingAction};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Operation {
@@ -16,7 +16,7 @@ pub struct Operation {
     /// The decision of autoscaling that led to it, unless a person requested it.
     pub decision: Option<Arc<Decision>>,
     /// The reason of that decision, with the droplets that are its cause.
-    pub(crate) why: Option<String>,
+    pub(crate) why: Option<Explanation>,
     /// The limit that allows only this part of what a person has asked for.
     pub(crate) shortfall: Option<String>,
 }
@@ -35,14 +35,17 @@ impl Operation {
         self.change.kind()
     }
 
+    pub(crate) fn explanation(&self) -> Option<Explanation> {
+        self.why.clone().or_else(|| Some(self.decision.as_ref()?.explain(None)))
+    }
+
     pub(crate) fn reason(&self) -> String {
-        match (&self.change, &self.decision) {
-            (Change::Recover, _) => "an earlier operation is unfinished".to_owned(),
-            (Change::RemoveIdle, _) => "no jobs are left".to_owned(),
+        match self.change {
+            Change::Recover => "an earlier operation is unfinished".to_owned(),
+            Change::RemoveIdle => "no jobs are left".to_owned(),
             // The decision only says that scaling can wait.
-            (Change::Replace, _) => "a new version is being released".to_owned(),
-            (_, Some(decision)) => self.why.clone().unwrap_or_else(|| decision.why()),
-            (_, None) => "requested by hand".to_owned(),
+            Change::Replace => "a new version is being released".to_owned(),
+            _ => self.explanation().map_or_else(|| "requested by hand".to_owned(), |why| why.to_string()),
         }
     }
 }

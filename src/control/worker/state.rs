@@ -179,7 +179,7 @@ impl ClusterState {
 
     /// Returns the reason of a decision, with the droplets that are its cause.
     pub(crate) fn why(&self, decision: &Decision) -> String {
-        self.observation.as_ref().map_or_else(|| decision.why(), |observation| decision.why_in(observation))
+        decision.explain(self.observation.as_deref()).cause
     }
 
     /// Describes a refusal, with the droplets that are its cause.

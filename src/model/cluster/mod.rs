@@ -64,6 +64,7 @@ pub use tags::lost::LostTags;
 pub use tags::operation::{Nonce, OperationTag};
 pub(crate) use tags::preparation::{parse_preparation, preparation_tag};
 pub use tags::presence::Presence;
+pub(crate) use tags::scalings::Loss;
 pub use tags::scalings::{RecordedReason, ScalingRecord};
 #[doc(hidden)]
 pub use tags::scalings::{RecordedReason as LoggedReason, ScalingRecord as LogEntry};

@@ -68,7 +68,7 @@ pub struct Observation {
     pub history: Vec<LoadSample>,
     /// What the fast path has measured, if it runs.
     pub live: Option<super::LiveLoad>,
-    /// The requests per second at the load balancer in the last two weeks, if the forecast needs them.
+    /// The requests per second at the load balancer as far as they were read: two weeks if the forecast needs them.
     pub requests: Arc<Series>,
     /// How long DigitalOcean took to create the newest clone, if it was read.
     pub creation_time: Option<Duration>,

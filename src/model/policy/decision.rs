@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::refusal::in_seconds;
 use super::{Forecast, Refusal, Surge};
-use crate::model::cluster::{Busy, DropletId, Metric, Problem, RecordedReason, Scope};
+use crate::model::cluster::{Busy, DropletId, Loss, Metric, Problem, RecordedReason, Scope};
 
 /// What to do with the number of droplets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -99,6 +99,12 @@ impl Rule {
         self.compare(self.down, side, format)
     }
 
+    /// Says that the scale-down threshold is crossed: `CPU 21% is below 40%`.
+    pub(super) fn explain_calm(&self, format: impl Fn(Metric, f64) -> String) -> String {
+        let side = if self.metric.busy() == Busy::High { "below" } else { "above" };
+        self.compare(self.down, side, format)
+    }
+
     fn compare(&self, threshold: Option<f64>, side: &str, format: impl Fn(Metric, f64) -> String) -> String {
         let [value, threshold] =
             [self.value, threshold].map(|v| v.map_or_else(|| "unknown".to_owned(), |v| format(self.metric, v)));
@@ -150,7 +156,7 @@ impl Need {
         let is_busy = super::stepwise::applies_to(self.metric) && self.value > self.target;
         is_busy.then_some(match self.droplets {
             // It also has no number while it waits for samples.
-            0 if self.metric == Metric::Memory => "it is not known that more droplets help",
+            0 if self.metric == Metric::Memory => "more droplets may not help",
             0 => "more droplets did not help",
             _ => "waiting for more samples",
         })
@@ -288,7 +294,10 @@ impl Decision {
     /// The reason in a few characters, for a scaling record.
     pub fn logged_reason(&self) -> RecordedReason {
         match &self.reason {
-            Reason::Target { need } => RecordedReason::Target(need.metric, need.value, need.target),
+            Reason::Target { need } => {
+                let need = self.named_need(need);
+                RecordedReason::Target(need.metric, need.expected(self).unwrap_or(need.value), need.target)
+            }
             Reason::Busy { metrics } => {
                 let rule = self.rules.iter().find(|rule| metrics.contains(&rule.metric));
                 let values = rule.and_then(|rule| Some((rule.metric, rule.value?, rule.up?)));
@@ -302,7 +311,7 @@ impl Decision {
             Reason::Forecast { .. } => RecordedReason::word("forecast"),
             Reason::BelowMinimum { .. } => RecordedReason::word("minimum"),
             Reason::AboveMaximum { .. } => RecordedReason::word("maximum"),
-            Reason::Unhealthy { .. } => RecordedReason::word("unhealthy"),
+            Reason::Unhealthy { name, .. } => RecordedReason::loss(&[name], Loss::Unhealthy),
             _ => RecordedReason::word("other"),
         }
     }

@@ -1,91 +1,46 @@
-//! The sentence of a decision, for the screen, `status`, the log and notifications. Its numbers lead to its count.
+//! The sentence of a decision, for the screen, `status`, the log and notifications. It starts with the change and its cause, and fits
+//! one line: `8 → 7: requests fell to 144/s, CPU 25%`.
 
 use std::fmt;
 
-use super::refusal::titles;
-use super::target::{is_saturated, round_up};
-use super::{Decision, Need, Reason, Rule, ScalingAction, stepwise};
-use crate::model::cluster::{
-    Health, Member, Metric, Observation, elapsed, format_duration, format_time_left, plural, short_list,
-};
+use unicode_width::UnicodeWidthStr;
 
-impl Need {
-    /// Says what the metric asks for.
-    fn explain(&self, decision: &Decision) -> String {
-        let (title, is_addition) = (self.metric.title(), decision.wanted == ScalingAction::Up);
-        match self.forecast {
-            Some(forecast) if decision.wanted == ScalingAction::Down => forecast.explain_removal(),
-            Some(forecast) if !is_addition && self.recent > self.droplets => match forecast.later {
-                Some(later) => format!("{forecast}, and usually {later} soon"),
-                None => format!("{forecast}, but what comes next is not known yet"),
-            },
-            Some(forecast) => forecast.to_string(),
-            None if stepwise::applies_to(self.metric) => self.explain_step(decision),
-            None if is_addition && self.droplets > decision.current && self.droplets <= round_up(self.serving) => {
-                let (now, before) = (decision.serving, round_up(self.serving));
-                format!("only {now} of {before} droplets still serve, and {title} needs {}", self.droplets)
-            }
-            None if self.recent > self.droplets && !is_addition => {
-                let ago = format_duration(elapsed(self.recent_at, decision.at));
-                format!("{}, but {} were needed {ago} ago", self.explain_count(decision), self.recent)
-            }
-            None => self.explain_count(decision),
+use super::refusal::titles;
+use super::target::round_up;
+use super::{Decision, Reason, Rule, ScalingAction, Vote, stepwise};
+use crate::model::cluster::{
+    Absence, Health, Loss, Member, Metric, Observation, RecordedReason, Role, Stage, elapsed, format_duration,
+    format_time_left, short_list,
+};
+use crate::util::text::{fit, fit_name};
+
+/// What a line of 80 columns leaves after `1000 → 1000: `.
+const CAUSE_WIDTH: usize = 67;
+
+pub(super) const NAME_WIDTH: usize = 24;
+
+/// What a decision changes and why, in words and for its scaling record.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Explanation {
+    /// The numbers of droplets before and after. As in a scaling record, they include droplets that do not serve.
+    counts: [usize; 2],
+    pub cause: String,
+    pub recorded: RecordedReason,
+}
+
+impl fmt::Display for Explanation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.counts {
+            [from, to] if from == to => f.write_str(&self.cause),
+            [from, to] => write!(f, "{from} → {to}: {}", self.cause),
         }
     }
+}
 
-    /// Returns the metric with its value. Tables show the mean of several samples, which can be another one.
-    fn measured(&self, decision: &Decision, qualifier: &str) -> String {
-        let (value, rule) = (self.metric.format(self.value), decision.rules.iter().find(|it| it.metric == self.metric));
-        let is_mean = rule.and_then(|rule| rule.value).is_none_or(|mean| self.metric.format(mean) == value);
-        format!("{} {qualifier}{value}{}", self.metric.title(), if is_mean { "" } else { " in the last sample" })
-    }
-
-    /// Calculates the count: `CPU 84%, target 60%, needs 12 droplets`.
-    fn explain_count(&self, decision: &Decision) -> String {
-        let Self { metric, value, target, serving, droplets, .. } = *self;
-        let plain = round_up(value * serving / target);
-        // After rounding, the value can look as if one droplet less were enough.
-        let printed = metric.format_number(value).parse().unwrap_or(value);
-        let is_just_over = round_up(printed * serving / target) < plain;
-        let just_over = if is_just_over { "just over " } else { "" };
-        let measured = match format!("{serving:.1}").trim_end_matches(".0") {
-            count if count == decision.serving.to_string() => self.measured(decision, just_over),
-            // The cluster was scaled during or after the newest sample.
-            count => {
-                let unit = if count == "1" { "droplet" } else { "droplets" };
-                format!("{} was {just_over}{} with {count} {unit}", metric.title(), metric.format(value))
-            }
-        };
-        let needs = match droplets {
-            0 => ", but most droplets sent no data".to_owned(),
-            _ if droplets == plain => format!(", needs {}", plural(plain, "droplet")),
-            _ if droplets < plain => format!(", needs {}, of which {droplets} are certain", plural(plain, "droplet")),
-            _ if is_saturated(metric, value) => {
-                format!(", needs {droplets} droplets, since a full CPU hides some load")
-            }
-            _ => format!(", needs {}, and {droplets} with room for peaks", plural(plain, "droplet")),
-        };
-        format!("{measured}, target {}{needs}", metric.format(target))
-    }
-
-    /// Explains a metric from which no count can be calculated.
-    fn explain_step(&self, decision: &Decision) -> String {
-        let (measured, target) = (self.measured(decision, ""), self.metric.format(self.target));
-        let why = match (self.explain_patience(), self.calm_below()) {
-            _ if self.droplets > decision.current => "one more droplet may help".to_owned(),
-            (Some(why), _) => why.to_owned(),
-            (None, None) => "this target only adds droplets".to_owned(),
-            _ if decision.current <= 1 => "one droplet is enough".to_owned(),
-            (None, Some(limit)) if self.droplets < decision.current => {
-                format!("it has stayed below {}", self.metric.format(limit))
-            }
-            (None, Some(limit)) if self.value < limit => {
-                format!("it has not stayed below {} for long enough to scale down", self.metric.format(limit))
-            }
-            (None, Some(limit)) => format!("it must fall below {} to scale down", self.metric.format(limit)),
-        };
-        format!("{measured}, target {target}: {why}")
-    }
+/// Returns the first text that fits, or else the start of the last one.
+pub(super) fn first_fitting<const N: usize>(texts: [String; N]) -> String {
+    let text = texts.iter().find(|text| text.width() <= CAUSE_WIDTH).or(texts.last());
+    text.map(|text| fit(text, CAUSE_WIDTH)).unwrap_or_default()
 }
 
 impl Decision {
@@ -96,102 +51,134 @@ impl Decision {
 
     /// Like [`Self::why`], with another format for values.
     pub fn why_with(&self, format: impl Fn(Metric, f64) -> String) -> String {
-        let explain = |metrics: &[Metric], explain: &dyn Fn(&Rule) -> String| {
-            let rules = self.rules.iter().filter(|rule| metrics.contains(&rule.metric));
-            rules.map(explain).collect::<Vec<_>>().join(", ")
+        self.cause(None, &format)
+    }
+
+    /// With the observation, the cause can be a change of the traffic, or a droplet that has stopped serving.
+    pub(crate) fn explain(&self, observation: Option<&Observation>) -> Explanation {
+        let leaving = observation.map_or(0, |seen| seen.members.iter().filter(|it| it.is_draining()).count());
+        let (from, change) = (self.count.saturating_sub(leaving), self.change());
+        let to = if self.action == ScalingAction::Up { from + change } else { from.saturating_sub(change) };
+        let (cause, recorded) = match observation.and_then(|seen| self.explain_loss(seen)) {
+            Some(explained) => explained,
+            None => (self.cause(observation, &Metric::format), self.logged_reason()),
         };
-        let text = match &self.reason {
-            Reason::Busy { metrics } => explain(metrics, &|rule| rule.explain_busy(&format)),
-            Reason::Calm => "all metrics are beyond their scale-down thresholds".to_owned(),
+        Explanation { counts: [from, to], cause, recorded }
+    }
+
+    fn cause(&self, observation: Option<&Observation>, format: &dyn Fn(Metric, f64) -> String) -> String {
+        let list = |is_named: &dyn Fn(&Rule) -> bool, explain: &dyn Fn(&Rule) -> String| {
+            let texts = self.rules.iter().filter(|rule| is_named(rule)).map(explain);
+            texts.reduce(|all, next| first_fitting([format!("{all}, {next}"), all])).unwrap_or_default()
+        };
+        match &self.reason {
+            Reason::Busy { metrics } => list(&|rule| metrics.contains(&rule.metric), &|rule| rule.explain_busy(format)),
+            Reason::Calm => list(&|rule| rule.vote == Vote::Down, &|rule| rule.explain_calm(format)),
             Reason::Between => "all metrics are between their thresholds".to_owned(),
-            Reason::NotAllCalm { others, .. } => explain(others, &|rule| rule.explain_not_calm(&format)),
-            Reason::Target { need } => {
-                // A metric that stays above its target matters more than one that is fine.
-                let mut needs = self.rules.iter().filter_map(|rule| rule.need);
-                let busy = needs.find(|it| self.wanted == ScalingAction::NoChange && it.explain_patience().is_some());
-                busy.unwrap_or(*need).explain(self)
+            Reason::NotAllCalm { others, .. } => {
+                list(&|rule| others.contains(&rule.metric), &|rule| rule.explain_not_calm(format))
             }
-            Reason::Forecast { forecast } => forecast.to_string(),
+            Reason::Target { need } => self.named_need(need).explain(self, observation),
+            Reason::Forecast { forecast } => {
+                forecast.explain_growth().unwrap_or_else(|| format!("the forecast needs {}", forecast.droplets))
+            }
+            Reason::Surge { surge } if surge.droplets > self.desired => {
+                format!("{surge}, needs {} droplets", surge.droplets)
+            }
             Reason::Surge { surge } => surge.to_string(),
+            Reason::BelowMinimum { min } if self.desired > *min => {
+                format!("the load needs more than the minimum of {min}")
+            }
             Reason::BelowMinimum { min } => format!("fewer droplets are serving than the minimum of {min}"),
             Reason::AboveMaximum { max } => format!("there are more droplets than the maximum of {max}"),
             Reason::Unhealthy { name, failing_for, .. } => {
-                format!("{name} has failed its health check for {}", format_duration(*failing_for))
+                format!(
+                    "{} has failed its health check for {}",
+                    fit_name(name, NAME_WIDTH),
+                    format_duration(*failing_for)
+                )
             }
-            Reason::Unknown { metrics, droplets } if droplets.is_empty() => format!("no data for {}", titles(metrics)),
-            Reason::Unknown { metrics, droplets } => {
-                format!("no data for {} from {}", titles(metrics), short_list(droplets, String::clone))
-            }
+            Reason::Unknown { metrics, droplets } => explain_missing_data(metrics, droplets),
             Reason::WaitingForSamples { metrics, until } => {
-                let left = format_time_left(elapsed(self.at, *until));
-                format!("waiting up to {left} for new samples of {}", titles(metrics))
+                let waiting = format!("waiting up to {} for new samples", format_time_left(elapsed(self.at, *until)));
+                first_fitting([format!("{waiting} of {}", titles(metrics)), waiting])
             }
             Reason::NoThresholds => "no thresholds are set".to_owned(),
             Reason::NoneServing => "no droplet is serving".to_owned(),
+            // Its advice is worth a second line.
             Reason::NoLoadBalancer { problem } => problem.to_string(),
-        };
-        // Only the droplets in a sample should have data.
-        let sampled = self.rules.iter().find(|rule| rule.serving < self.serving);
-        let Some((rule, value)) = sampled.and_then(|rule| Some((rule, rule.value?))) else { return text };
-        let mean = rule.metric.format_mean(value, rule.margin);
-        let is_named = text.starts_with(rule.metric.title());
-        let name = if is_named { String::new() } else { format!("{} ", rule.metric.title()) };
-        format!("{text} ({} of {} sampled: {name}{mean})", rule.serving, self.serving)
+        }
     }
 
-    /// Like [`Self::why`], and names the droplets whose failure is the cause.
-    pub(crate) fn why_in(&self, observation: &Observation) -> String {
-        let (count, needs, is_load_same) = match self.reason {
-            Reason::Target { need } if !stepwise::applies_to(need.metric) => (
-                need.droplets,
-                format!("{} needs {}", need.metric.title(), need.droplets),
-                need.droplets <= round_up(need.serving),
-            ),
-            Reason::BelowMinimum { min } => (min, format!("the minimum is {min}"), true),
-            _ => return self.why(),
+    /// Names the droplets that an addition makes up for, if the load would not need it otherwise.
+    fn explain_loss(&self, observation: &Observation) -> Option<(String, RecordedReason)> {
+        let (needed, effect, is_load_same) = match self.reason {
+            Reason::Target { need } if !stepwise::applies_to(need.metric) => {
+                (need.droplets, need.measured(self), need.droplets <= round_up(need.serving))
+            }
+            Reason::BelowMinimum { min } => (min, format!("and the minimum is {min}"), true),
+            _ => return None,
         };
-        let members = || observation.members.iter().filter(|member| !member.is_draining());
-        let failed: Vec<&Member> =
-            members().filter(|it| it.is_in_rotation() && it.health == Health::Unhealthy).collect();
         // One that has been off for long does not explain a higher load.
-        let off: Vec<&Member> = members().filter(|member| member.is_off() && is_load_same).collect();
-        let lost = failed.len() + off.len();
-        if self.wanted != ScalingAction::Up || lost == 0 || count > self.current + lost {
-            return self.why();
+        let is_cause = |loss: &Loss| is_load_same || *loss == Loss::Failed;
+        let lost = observation.members.iter().filter_map(|member| Some((member, loss(member).filter(is_cause)?)));
+        let lost: Vec<(&Member, Loss)> = lost.collect();
+        let (_, loss) = *lost.first()?;
+        if self.wanted != ScalingAction::Up || needed > self.current + lost.len() {
+            return None;
         }
-        let say = |(members, verb): (&[&Member], &str)| {
-            (!members.is_empty()).then(|| format!("{} {verb}", short_list(members, |it| it.droplet.name.clone())))
-        };
-        let causes = [(&failed[..], "failed"), (&off, if off.len() == 1 { "is off" } else { "are off" })].map(say);
-        let causes: Vec<String> = causes.into_iter().flatten().collect();
-        format!("{}: {} of {} serve, and {needs}", causes.join(", and "), self.serving, self.serving + lost)
+        let loss = if lost.iter().all(|(_, other)| *other == loss) { loss } else { Loss::Various };
+        let names: Vec<&str> = lost.iter().map(|(member, _)| member.droplet.name.as_str()).collect();
+        let recorded = RecordedReason::loss(&names, loss);
+        Some((first_fitting([format!("{recorded}, {effect}"), recorded.to_string()]), recorded))
     }
 
-    /// Like its `Display`, with the reason of [`Self::why_in`].
-    pub(crate) fn describe(&self, observation: &Observation) -> String {
-        self.sentence(&self.why_in(observation))
+    /// Like its `Display`, with the cause that the observation shows.
+    #[doc(hidden)]
+    pub fn describe(&self, observation: &Observation) -> String {
+        self.sentence(&self.explain(Some(observation)))
     }
 
-    pub(crate) fn sentence(&self, why: &str) -> String {
-        if self.action != self.wanted {
+    pub(crate) fn sentence(&self, explanation: &Explanation) -> String {
+        match self.explain_refusals() {
             // What prevents the action comes first, because narrow screens cut off the end.
-            let refusals: Vec<String> = self.blocked_by.iter().map(ToString::to_string).collect();
-            return format!("{}: {} (would {}: {why})", self.action, refusals.join("; "), self.wanted);
+            Some(refusals) => format!("{refusals} (would {}: {})", self.wanted, explanation.cause),
+            None if self.action == ScalingAction::NoChange => format!("{}: {}", self.action, explanation.cause),
+            None => explanation.to_string(),
         }
-        // Limits, the largest step or an earlier need may allow less than the metric asks for.
-        let is_other_count = match self.reason {
-            Reason::Target { need } => ![need.droplets, self.current].contains(&self.desired),
-            Reason::Surge { surge } => surge.droplets != self.desired,
-            Reason::BelowMinimum { min } => self.desired > min,
-            _ => false,
-        };
-        let count = if is_other_count { format!(" to {}", self.desired) } else { String::new() };
-        format!("{}{count}: {why}", self.action)
     }
+
+    /// Says what prevents the wanted action, if anything does.
+    pub(crate) fn explain_refusals(&self) -> Option<String> {
+        let refusals: Vec<String> = self.blocked_by.iter().map(ToString::to_string).collect();
+        (self.action != self.wanted).then(|| format!("{}: {}", self.action, refusals.join("; ")))
+    }
+}
+
+fn loss(member: &Member) -> Option<Loss> {
+    match member.stage() {
+        Stage::InService if member.health == Health::Unhealthy => Some(Loss::Failed),
+        Stage::Off => Some(Loss::Off),
+        // A release may have retired the base droplet long ago.
+        Stage::Out(Absence::TakenOut) if member.role == Role::Base => None,
+        stage => stage.is_detached().then_some(Loss::Detached),
+    }
+}
+
+fn explain_missing_data(metrics: &[Metric], droplets: &[String]) -> String {
+    let (metrics, names) = (titles(metrics), short_list(droplets, |name| fit_name(name, NAME_WIDTH)));
+    if droplets.is_empty() {
+        return first_fitting([format!("no data for {metrics}")]);
+    }
+    first_fitting([
+        format!("no data for {metrics} from {names}"),
+        format!("no data from {names}"),
+        format!("no data from {} droplets", droplets.len()),
+    ])
 }
 
 impl fmt::Display for Decision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.sentence(&self.why()))
+        f.write_str(&self.sentence(&self.explain(None)))
     }
 }

@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use super::Policy;
 use super::target::round_up;
-use crate::model::cluster::{LoadSample, Metric, Observation, Series, elapsed, plural};
+use crate::model::cluster::{LoadSample, Metric, Observation, Series, elapsed, format_duration, plural};
 
 /// How far back the forecast looks.
 pub const FORECAST_RANGE: Duration = Duration::from_secs(14 * 86_400);
@@ -90,28 +90,28 @@ pub struct Forecast {
 
 impl fmt::Display for Forecast {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "work for {:.1} droplets", self.work)?;
-        if self.growth >= 0.005 {
-            let minutes = plural(usize::try_from(self.within.as_secs().div_ceil(60)).unwrap_or(0), "minute");
-            let growth = format!("by up to {:.0}% within {minutes}", self.growth * 100.0);
-            let why = if self.is_usual { "it usually grows" } else { "too little like it is known, so it may grow" };
-            write!(f, ", {why} {growth}")?;
-        }
-        write!(f, ": needs {}", self.droplets)
+        write!(f, "needs {}", plural(self.droplets, "droplet"))?;
+        self.explain_growth().map_or(Ok(()), |growth| write!(f, ", since {growth}"))
     }
 }
 
 impl Forecast {
     /// Explains why droplets are removed.
     pub fn explain_removal(&self) -> String {
-        let later = self.later.unwrap_or(self.droplets);
-        format!(
-            "work for {:.1} droplets, it usually needs at most {} in the next {} minutes",
-            self.work,
-            plural(later, "droplet"),
-            BEFORE_REMOVAL.as_secs() / 60
-        )
+        let later = plural(self.later.unwrap_or(self.droplets), "droplet");
+        format!("the load usually needs at most {later} in the next {}", format_duration(BEFORE_REMOVAL))
     }
+
+    pub(super) fn explain_growth(&self) -> Option<String> {
+        let verb = if self.is_usual { "usually rises" } else { "is unusual and may rise" };
+        let (percent, within) = (self.growth * 100.0, format_duration(self.within));
+        (percent >= 0.5).then(|| format!("the load {verb} by up to {percent:.0}% within {within}"))
+    }
+}
+
+/// Returns the mean that known moments are planned for.
+pub(super) fn planned_limit(metric: Metric, target: f64) -> f64 {
+    if metric == Metric::Cpu { (target * PEAK_ALLOWANCE).min(MAX_CPU).max(target) } else { target * PEAK_ALLOWANCE }
 }
 
 /// Forecasts what a metric with a target will need, given the number of droplets that serve or soon will. `None` if the requests are unknown.
@@ -184,7 +184,7 @@ struct Work {
 impl Work {
     fn new(history: &[LoadSample], metric: Metric, target: f64, past: &PastRequests, now: Timestamp) -> Option<Self> {
         let is_cpu = metric == Metric::Cpu;
-        let limit = if is_cpu { (target * PEAK_ALLOWANCE).min(MAX_CPU).max(target) } else { target * PEAK_ALLOWANCE };
+        let limit = planned_limit(metric, target);
         let recent = history.iter().filter(|sample| elapsed(sample.at, now) <= LOOKBACK);
         let samples: Vec<_> = recent
             .filter_map(|sample| {

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use super::target::round_up;
-use crate::model::cluster::{LiveCpu, LiveLoad, plural};
+use crate::model::cluster::{LiveCpu, LiveLoad};
 
 /// The cluster's CPU usage must be above this in both periods. The ordinary rule plans well below it.
 const TRIGGER_PERCENT: f64 = 90.0;
@@ -57,7 +57,7 @@ fn mean<'a>(droplets: impl Iterator<Item = &'a LiveCpu>, period: usize) -> f64 {
 impl fmt::Display for Surge {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let limit = if self.is_saturated { ", most droplets are at their limit" } else { "" };
-        write!(f, "live CPU {:.0}%{limit}, needs {}", self.cpu, plural(self.droplets, "droplet"))
+        write!(f, "live CPU {:.0}%{limit}", self.cpu)
     }
 }
 

@@ -28,7 +28,7 @@ const REACTION_TIME: Duration = Duration::from_secs(4 * 60);
 const PEAK_CHANGES: f64 = 3.0;
 
 /// Peaks may exceed the target by half. With a target of 60% CPU, they reach 90%.
-const PEAK_ALLOWANCE: f64 = 1.5;
+pub(super) const PEAK_ALLOWANCE: f64 = 1.5;
 
 /// From this CPU usage on, some of the load cannot be measured.
 const SATURATED_CPU: f64 = 95.0;
@@ -96,7 +96,7 @@ pub fn droplets_at_target(policy: &Policy, metric: Metric, value: f64, serving: 
 }
 
 /// The load of a saturated cluster cannot be measured, so it is estimated as a multiple of the measured one.
-fn hidden_load(metric: Metric, value: f64) -> f64 {
+pub(super) fn hidden_load(metric: Metric, value: f64) -> f64 {
     if is_saturated(metric, value) { HIDDEN_LOAD } else { 1.0 }
 }
 

@@ -79,7 +79,7 @@ fn a_terminal_gets_coloured_text_unless_that_is_turned_off() {
     let api = server.url.clone();
     let (code, shown) = in_terminal(&api, &["status"], "");
     assert_eq!(code, 0);
-    assert!(shown.contains("\u{1b}[33mscale up: Load per vCPU 0.") && shown.contains("is above 0.35"), "{shown}");
+    assert!(shown.contains("\u{1b}[33m2 → 3: Load per vCPU 0.") && shown.contains("is above 0.35"), "{shown}");
     let api = server.url.clone();
     let never = ["status", "--color", "never", "--ascii"];
     let (_, shown) = in_terminal(&api, &never, "");

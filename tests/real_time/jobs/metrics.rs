@@ -27,7 +27,7 @@ fn settings_are_read_as_people_write_them_and_programs_are_found_beside_the_conf
     let output = status.env_remove("LOAD_BALANCER").env("PATH", "/usr/bin:/bin").output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(
-        text.contains("needs 5 droplets") && !text.contains("cannot rely") && !text.contains("unhealthy"),
+        text.contains("1 → 5: a/droplet 33") && !text.contains("cannot rely") && !text.contains("unhealthy"),
         "{text}"
     );
 }

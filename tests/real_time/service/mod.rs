@@ -157,7 +157,7 @@ fn the_log_says_what_happened_and_nothing_else() {
     let lines = service.stop();
     let texts: Vec<&str> = lines.iter().map(|line| line["message"].as_str().unwrap()).collect();
     assert!(texts[0].starts_with("Started dropscale ") && texts[0].ends_with(" for web"), "{texts:#?}");
-    assert!(texts[1].starts_with("Scale-up started: Load per vCPU 0."), "{texts:#?}");
+    assert!(texts[1].starts_with("Scale-up started: 2 → 3: Load per vCPU 0."), "{texts:#?}");
     assert!(texts[2].starts_with("Scale-up finished: web002 is serving"), "{texts:#?}");
     assert!(texts.len() <= 5, "{texts:#?}");
     assert_eq!((&lines[1]["level"], &lines[1]["cluster"]), (&json!("info"), &json!("web")));

@@ -43,7 +43,7 @@ fn full_processors_double_the_cluster() {
         || Command::new("sh").args(["-c", "while kill -0 $PPID; do :; done"]).stderr(Stdio::null()).spawn().unwrap();
     let spinners: Vec<_> = (0..std::thread::available_parallelism().unwrap().get()).map(|_| spin()).collect();
     let mut service = fleet.spawn(&["auto", "--watch", "--every", "20s"]);
-    service.expect("most droplets are at their limit, needs 4 droplets");
+    service.expect("2 → 4: live CPU");
     for mut spinner in spinners {
         spinner.kill().and_then(|()| spinner.wait()).unwrap();
     }

@@ -117,10 +117,8 @@ impl Run {
     /// Returns the tag of the scaling record, after which the cluster has this many droplets.
     pub fn record_tag(&self, observation: &Observation, count_after: usize) -> &String {
         self.record_tag.get_or_init(|| {
-            let reason = match &self.operation.decision {
-                Some(decision) => decision.logged_reason(),
-                None => RecordedReason::word("manual"),
-            };
+            let reason =
+                self.operation.explanation().map_or_else(|| RecordedReason::word("manual"), |why| why.recorded);
             let counts = (observation.members.iter().filter(|member| !member.is_draining()).count(), count_after);
             ScalingRecord::new(self.cloud.clock().now(), counts, reason, &host_name()).tag(&self.spec.clone_prefix)
         })

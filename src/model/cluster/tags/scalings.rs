@@ -15,6 +15,9 @@ use crate::util::sort::Sort;
 const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
 const MAX_ENTRIES: usize = 100;
 
+/// A longer name would leave no room in the tag, or in the line that shows it.
+const MAX_NAME_LENGTH: usize = 40;
+
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct ScalingRecord {
     /// When it started, by the server's clock.
@@ -39,7 +42,7 @@ pub enum RecordedReason {
     Word(String),
 }
 
-/// The words that this version writes, and what they mean.
+/// The fixed words of this version and of earlier ones, and what they mean.
 const WORDS: [(&str, &str); 9] = [
     ("manual", "requested by hand"),
     ("release", "a new version was released"),
@@ -52,7 +55,44 @@ const WORDS: [(&str, &str); 9] = [
     ("other", "unknown reason"),
 ];
 
+/// Why droplets have stopped serving.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Loss {
+    Failed,
+    /// For so long that it is removed.
+    Unhealthy,
+    Off,
+    Detached,
+    Various,
+}
+
+impl Loss {
+    const ALL: [Self; 5] = [Self::Failed, Self::Unhealthy, Self::Off, Self::Detached, Self::Various];
+
+    /// Returns how the reason ends for one droplet, and for several.
+    fn endings(self) -> [&'static str; 2] {
+        match self {
+            Self::Failed => ["-failed"; 2],
+            Self::Unhealthy => ["-failed-its-health-check", "-failed-their-health-checks"],
+            Self::Off => ["-is-off", "-are-off"],
+            Self::Detached => ["-is-detached", "-are-detached"],
+            Self::Various => ["-stopped-serving"; 2],
+        }
+    }
+}
+
 impl RecordedReason {
+    /// A reason such as `web002-is-off`. Earlier versions show a word that they don't know with spaces, so they get it right, too.
+    pub(crate) fn loss(names: &[&str], loss: Loss) -> Self {
+        let [one, several] = loss.endings();
+        let [name] = names else { return Self::Word(format!("{}-droplets{several}", names.len())) };
+        let code = format!("{}{one}", name.replace('.', "_"));
+        let fits = name.len() <= MAX_NAME_LENGTH && code.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+        // With a name like `load`, it would be read as a metric with invalid numbers.
+        let read = Self::parse(&code).filter(|read| fits && matches!(read, Self::Word(_)));
+        read.unwrap_or_else(|| Self::Word(format!("a-droplet{one}")))
+    }
+
     /// A reason in one of the known words.
     pub fn word(word: &str) -> Self {
         debug_assert!(WORDS.iter().any(|(known, _)| *known == word), "{word}");
@@ -100,11 +140,19 @@ impl fmt::Display for RecordedReason {
                     [name, value, target] if target.starts_with(|c: char| c.is_ascii_digit()) => {
                         write!(f, "{name} {}, target {}", value.replace('_', "."), target.replace('_', "."))
                     }
-                    _ => f.write_str(&word.replace('-', " ")),
+                    _ => f.write_str(&describe_loss(word).unwrap_or_else(|| word.replace('-', " "))),
                 },
             },
         }
     }
+}
+
+/// Describes the loss of one droplet, whose name keeps its hyphens and dots.
+fn describe_loss(code: &str) -> Option<String> {
+    let mut endings = Loss::ALL.into_iter().map(|loss| loss.endings()[0]);
+    let (name, ending) = endings.find_map(|ending| Some((code.strip_suffix(ending)?, ending)))?;
+    let is_name = name != "a-droplet" && !name.ends_with("-droplets");
+    is_name.then(|| name.replace('_', ".") + &ending.replace('-', " "))
 }
 
 impl Serialize for RecordedReason {
@@ -178,6 +226,10 @@ mod tests {
             (RecordedReason::Target(Metric::Load, 0.84, 0.6), "Load per vCPU 0.84, target 0.60"),
             (RecordedReason::Threshold(Metric::FreeMemory, 500.0, 800.0), "Free memory 500 MB is below 800 MB"),
             (RecordedReason::word("manual"), "requested by hand"),
+            (RecordedReason::loss(&["web-2.example.com"], Loss::Off), "web-2.example.com is off"),
+            (RecordedReason::loss(&["web001", "web002"], Loss::Failed), "2 droplets failed"),
+            (RecordedReason::loss(&["load"], Loss::Detached), "a droplet is detached"),
+            (RecordedReason::loss(&["a:b"], Loss::Failed), "a droplet failed"),
             (RecordedReason::Word("full-moon".to_owned()), "full moon"),
         ] {
             let entry = entry(0, reason);
