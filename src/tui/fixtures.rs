@@ -168,7 +168,7 @@ impl Fixture {
         self.cluster.operation = Some(Arc::new(OperationState {
             nonce,
             kind: OperationKind::UP,
-            reason: "CPU 81% is above 70%".to_owned(),
+            reason: "4 → 5: CPU 81% is above 70%".to_owned(),
             started_at: ago(47),
             clones: vec![CloneProgress {
                 droplet: Some(id),
@@ -198,7 +198,7 @@ impl Fixture {
         self.cluster.operation = Some(Arc::new(OperationState {
             nonce,
             kind: OperationKind::DOWN,
-            reason: "all metrics are beyond their scale-down thresholds".to_owned(),
+            reason: "5 → 4: CPU 21% is below 25%".to_owned(),
             started_at: ago(31),
             clones: vec![CloneProgress {
                 droplet: Some(id),

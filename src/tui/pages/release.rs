@@ -1,41 +1,37 @@
-//! A release: its steps, what comes next, and the new version beside the old one.
+//! A release: its verdict and steps, the responses that it is judged by, the droplets of both versions, and earlier releases.
 
-use jiff::SignedDuration;
+mod lanes;
+mod list;
+mod steps;
+
+use jiff::{SignedDuration, Timestamp};
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::Stylize;
 use ratatui::text::{Line, Span};
-use ratatui::widgets::{Block, Padding, Paragraph};
+use ratatui::widgets::Paragraph;
+use steps::{Progress, first_steps};
 
-use super::events::draw_last_events;
 use crate::config::keymap::{KeyAction, KeyContext};
-use crate::control::recording::LastWords;
-use crate::control::scaling::{CloneProgress, Deployment};
+use crate::control::recording::{Lane, LastWords};
+use crate::control::scaling::{Deployment, Outcome};
 use crate::control::worker::EventKind;
 use crate::model::cluster::{
-    DropletId, Image, Member, Metric, Observation, Release, ReleaseKind, ReleaseState, Role, elapsed, format_duration,
-    plural,
+    DropletId, Image, Member, Metric, Observation, Release, ReleaseFailure, ReleaseRecord, ReleaseState, Role, Trial,
+    Verdict, plural,
 };
-use crate::model::release::{
-    NextStep, PastRelease, ReleaseProgress, Waiting, is_replaceable, release_batches, release_step_duration,
-};
-use crate::tui::format::{UNKNOWN, age, fit};
+use crate::tui::format::{UNKNOWN, clock, fit, fit_name};
 use crate::tui::overlays::describe_snapshots;
 use crate::tui::view::{Context, Effect, Hint, View};
-use crate::tui::widgets::{ChartSubject, Charts, RunningOperation, indented, last_lines, panel, rows_of, value, wrap};
+use crate::tui::widgets::{ChartSubject, Charts, indented, last_lines, note, panel, rows_of, value, wrap};
 
-/// The width of the first column, of the columns for both versions, and of their panel.
-const LABEL_WIDTH: usize = 14;
 const VERSION_WIDTH: usize = 18;
-const TABLE_WIDTH: u16 = 54;
 
-/// From this width on, the last releases are beside the versions.
+/// From this width on, the last releases are beside the droplets.
 const WIDE: u16 = 110;
 
-const MIN_HEIGHT_WITH_EVENTS: u16 = 30;
-
 /// The rows of the charts at least.
-const MIN_CHART: u16 = 5;
+const MIN_CHART: u16 = 6;
 
 pub struct ReleasePage;
 
@@ -51,6 +47,7 @@ struct Comparison<'a> {
     context: Context<'a>,
     observation: &'a Observation,
     release: &'a Release,
+    record: ReleaseRecord,
     old: VersionState<'a>,
     new: VersionState<'a>,
 }
@@ -76,172 +73,41 @@ impl<'a> Comparison<'a> {
             let has_base = is_on_base && observation.base_member().is_some_and(Member::serves);
             VersionState { name: observation.version_name(version), clones, has_base }
         };
-        Some(Self { context, observation, release, old: state(old, false), new: state(new, true) })
+        let record = observation.release_record()?;
+        Some(Self { context, observation, release, record, old: state(old, false), new: state(new, true) })
     }
 
     fn is_running(&self) -> bool {
         self.observation.releasing.is_some()
     }
 
-    fn is_repair(&self) -> bool {
-        self.observation.release_record().is_some_and(|record| record.kind == ReleaseKind::Repair)
-    }
-
     fn is_renewal(&self) -> bool {
         self.observation.renewal().is_some()
     }
 
-    fn title(&self) -> Span<'static> {
-        let theme = self.context.theme();
-        let (old, new) = (&self.old.name, &self.new.name);
-        let in_use = self.observation.version_name(&self.release.in_use);
-        let (text, style) = match (self.release.state, self.is_running()) {
-            _ if self.is_repair() => (format!("{in_use} is in use"), theme.ok),
-            (ReleaseState::Rejected, _) if self.is_renewal() => ("The renewal has stopped".to_owned(), theme.error),
-            (_, true) if self.is_renewal() => (format!("Renewing the clones of {in_use}"), theme.capacity),
-            (ReleaseState::Trial, _) => (format!("Trying {new}"), theme.capacity),
-            (ReleaseState::Accepted, true) => (format!("Replacing {old} by {new}"), theme.capacity),
-            (ReleaseState::Accepted, false) => (format!("{new} is in use"), theme.ok),
-            (ReleaseState::Rejected, true) => (format!("Going back to {old}"), theme.error),
-            (ReleaseState::Rejected, false) => (format!("{new} was taken back"), theme.error),
-        };
-        Span::styled(text, style).bold()
+    fn failure(&self) -> Option<&ReleaseFailure> {
+        if let Some(Verdict::Fails(why)) = &self.record.verdict { Some(why) } else { None }
     }
 
-    /// Says what happens next, and when the release will be done.
-    fn outlook(&self) -> Vec<Line<'static>> {
-        let theme = self.context.theme();
-        let progress = ReleaseProgress::new(self.observation, &self.context.cluster.spec, &self.context.cluster.policy);
-        let next = match (&progress.step, RunningOperation::find(&self.context)) {
-            (NextStep::Wait(Waiting::Lock(_)), Some(own)) if own.state.kind.is_of_release() => {
-                let step = |clone: &CloneProgress| {
-                    Some(format!("{}: {}.", clone.name.as_ref()?, clone.current()?.phase.describe()))
-                };
-                own.state.clones.iter().find_map(step).unwrap_or_default()
-            }
-            (NextStep::Wait(Waiting::Lock(_)), Some(other)) => format!("{} first.", other.title),
-            _ => self.context.complete(&format!("{}.", progress.text)),
-        };
-        match progress.step {
-            NextStep::Ended => return vec![format!("Result: {next}").into(), progress.serving().into()],
-            NextStep::Blocked(_) => return vec![Line::styled(next, theme.error), progress.serving().into()],
-            _ if self.is_repair() || self.release.state == ReleaseState::Rejected => {
-                return vec![next.into(), progress.serving().into()];
-            }
-            NextStep::Do(_) | NextStep::Wait(_) => {}
-        }
-        let (steps, left) = self.steps();
-        let spec = &self.context.cluster.spec;
-        let preparation = self.context.cluster.observation.as_ref().map(|seen| seen.preparation_time());
-        let step = release_step_duration(&spec.timing) + preparation.unwrap_or_default();
-        let time = format_duration(step.saturating_mul(left));
-        let fallback = if self.is_renewal() {
-            "If a new droplet fails, the renewal stops.".to_owned()
-        } else if self.release.state == ReleaseState::Trial {
-            format!("If it fails, it is removed, and {} stays.", self.old.name)
-        } else {
-            format!("If a new droplet fails, {} is used again.", self.old.name)
-        };
-        let time = if left > 0 { format!("about {time} left") } else { String::new() };
-        vec![next.into(), steps.spans.into_iter().chain([Span::styled(time, theme.label)]).collect(), fallback.into()]
+    fn is_of_new_version(&self, lane: &Lane) -> bool {
+        let version =
+            if self.release.state == ReleaseState::Accepted { &self.release.in_use } else { &self.release.other };
+        // Only their age tells the droplets of a renewal or a resize apart.
+        let is_same_image = self.release.in_use.image == self.release.other.image;
+        lane.droplet.version == Some(self.observation.image_name(version.image))
+            && (!is_same_image || lane.droplet.created_at >= self.record.at.as_second())
     }
 
-    /// Returns the steps with the number of droplets in each, and how many are left.
-    fn steps(&self) -> (Line<'static>, u32) {
-        let theme = self.context.theme();
-        let is_counted =
-            |member: &&Member| is_replaceable(member, &self.context.cluster.spec) && member.replaces.is_none();
-        let (old, new) = (self.old.clones.iter().copied(), self.new.clones.iter().copied());
-        let (old, new) = (old.filter(is_counted).count(), new.filter(is_counted).count());
-        let total = old + new;
-        let is_accepted = self.release.state == ReleaseState::Accepted;
-        let (mut spans, mut sum, mut left, mut has_current) = (Vec::new(), 0, 0, false);
-        for (index, batch) in release_batches(total).into_iter().enumerate() {
-            sum += batch;
-            let text = if index == 0 { "trial".to_owned() } else { plural(batch, "droplet") };
-            let is_done = is_accepted && (index == 0 || new >= sum.min(total));
-            spans.push(if is_done {
-                Span::styled(format!("✓ {text}  "), theme.ok)
-            } else if has_current {
-                Span::styled(format!("○ {text}  "), theme.label)
-            } else {
-                has_current = true;
-                format!("● {text}  ").bold()
-            });
-            left += u32::from(!is_done);
-        }
-        (spans.into(), left)
-    }
-
-    /// Returns a table with a column for each version.
-    fn table(&self) -> Vec<Line<'static>> {
-        let theme = self.context.theme();
-        let row = |label: &str, [old, new]: [String; 2]| {
-            let (old, new) = (fit(&old, VERSION_WIDTH - 2), fit(&new, VERSION_WIDTH - 2));
-            let label = Span::styled(format!("{label:<LABEL_WIDTH$}"), theme.label);
-            Line::from(vec![label, format!("{old:<VERSION_WIDTH$}").into(), new.bold()])
-        };
-        let versions = [&self.old, &self.new];
-        let serving = self.observation.serving().count().max(1);
-        let share = |version: &VersionState| {
-            let count = version.clones.iter().filter(|clone| clone.serves()).count() + usize::from(version.has_base);
-            format!("{:.0}%", 100.0 * count as f64 / serving as f64)
-        };
-        let mean = |metric: Metric| {
-            versions.map(|version| {
-                value::mean(&version.clones, metric).map_or(UNKNOWN.to_owned(), |value| metric.format(value))
-            })
-        };
-        let trial =
-            self.observation.trial.as_ref().filter(|trial| trial.errors_before.or(trial.errors_since).is_some());
-        let errors = trial.map(|trial| {
-            let share = |share: Option<f64>| share.map_or(UNKNOWN.to_owned(), |share| format!("{:.1}%", share * 100.0));
-            [format!("{} before", share(trial.errors_before)), format!("{} since", share(trial.errors_since))]
-        });
-        let mut lines = vec![
-            row("", versions.map(|version| version.name.clone())),
-            row("Clones", versions.map(|version| version.clones.len().to_string())),
-            row("Traffic", versions.map(share)),
-        ];
-        // There is nothing to compare unless both versions run.
-        let metrics = [Metric::Cpu, Metric::Load, Metric::Memory].into_iter();
-        let metrics = metrics.filter(|_| versions.iter().all(|version| !version.clones.is_empty()));
-        lines.extend(metrics.map(|metric| row(metric.title(), mean(metric))));
-        lines.extend(errors.map(|errors| row("Server errors", errors)));
-        let times = trial.map(|trial| {
-            let time = |time: Option<f64>| time.map_or(UNKNOWN.to_owned(), |time| Metric::ResponseTime.format(time));
-            [
-                format!("{} before", time(trial.response_time_before)),
-                format!("{} since", time(trial.response_time_since)),
-            ]
-        });
-        lines.extend(times.map(|times| row("Response time", times)));
-        lines
-    }
-
-    /// The last releases from any machine, the newest first.
-    fn past(&self) -> Vec<Line<'static>> {
-        let theme = self.context.theme();
-        let line = |past: &PastRelease| {
-            let (PastRelease { record, snapshot, rejection, .. }, result) = (past, past.outcome());
-            let when = format!("{:>4} ago  ", age(elapsed(record.at, self.observation.at)));
-            let why = record.verdict.as_ref().map(|_| format!(": {}", past.reason())).unwrap_or_default();
-            let what = format!("{} {snapshot}, from {}  ", record.kind.word(), record.host);
-            let is_bad = record.has_failed() || rejection.is_some();
-            let result = if is_bad { Span::styled(result, theme.error) } else { result.bold() };
-            Line::from(vec![Span::styled(when, theme.label), what.into(), result, why.into()])
-        };
-        PastRelease::all(self.observation).iter().rev().map(line).collect()
+    fn charts(&self) -> Charts<'_> {
+        let length = self.record.minutes.map(|minutes| SignedDuration::from_mins(minutes.max(1).into()));
+        let end = length.and_then(|length| self.record.at.checked_add(length).ok()).unwrap_or(self.observation.at);
+        Charts::new(&self.context).marking(Some([self.record.at, end]), "release")
     }
 
     /// Draws what the verdict judges: the responses, or without them the CPU of both versions.
     fn draw_charts(&self, frame: &mut Frame, area: Rect) {
-        let period = self.observation.release_record().map(|record| {
-            let length = record.minutes.map(|minutes| SignedDuration::from_mins(minutes.max(1).into()));
-            [record.at, length.and_then(|length| record.at.checked_add(length).ok()).unwrap_or(self.observation.at)]
-        });
-        let charts = Charts::new(&self.context).marking(period, "release");
-        if draw_responses(frame, area, &self.context, charts) {
+        let charts = self.charts();
+        if draw_responses(frame, area, &self.context, charts, self.observation.trial.as_ref()) {
             return;
         }
         let running: Vec<_> = [&self.old, &self.new].into_iter().filter(|version| !version.clones.is_empty()).collect();
@@ -252,72 +118,144 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Returns the final logs of a clone of the new version.
-    fn final_logs(&self) -> Option<&'a LastWords> {
-        let replay = &self.context.recorded?.replay;
-        let is_new = |words: &&LastWords| {
-            replay
-                .lane(DropletId(words.droplet))
-                .is_some_and(|lane| lane.droplet.version.as_ref() == Some(&self.new.name))
+    /// Returns a row for each version, while clones of both serve.
+    fn versions(&self) -> Option<Evidence> {
+        let (theme, serving) = (self.context.theme(), self.observation.serving().count().max(1));
+        let row = |(version, style): (&VersionState, _)| {
+            let clones: Vec<&Member> = version.clones.iter().copied().filter(|clone| clone.serves()).collect();
+            let share = 100.0 * (clones.len() + usize::from(version.has_base)) as f64 / serving as f64;
+            let name = Span::styled(format!("{:<VERSION_WIDTH$} ", fit_name(&version.name, VERSION_WIDTH)), style);
+            let traffic = format!("{:<10} {share:>3.0}% of traffic", plural(clones.len(), "clone"));
+            let means =
+                [(Metric::Cpu, "CPU"), (Metric::Memory, "memory"), (Metric::Load, "load")].map(|(metric, name)| {
+                    let mean = value::mean(&clones, metric).map_or(UNKNOWN.to_owned(), |mean| metric.format(mean));
+                    [Span::styled(format!("  {name} "), theme.label), format!("{mean:>4}").into()]
+                });
+            (!clones.is_empty())
+                .then(|| [name, traffic.into()].into_iter().chain(means.into_iter().flatten()).collect())
         };
-        replay.last_words.iter().rfind(is_new).filter(|_| self.release.state != ReleaseState::Accepted)
+        let lines: Option<Vec<Line>> =
+            [(&self.old, theme.text), (&self.new, theme.capacity)].into_iter().map(row).collect();
+        Some(Evidence { title: "Versions".to_owned(), note: String::new(), lines: lines? })
+    }
+
+    /// Returns at most this many of the final log lines of a clone of the new version.
+    fn final_logs(&self, rows: u16) -> Option<Evidence> {
+        let replay = &self.context.recorded.filter(|_| self.release.state != ReleaseState::Accepted)?.replay;
+        let lane =
+            |words: &LastWords| replay.lane(DropletId(words.droplet)).filter(|lane| self.is_of_new_version(lane));
+        let (words, lane) = replay.last_words.iter().rev().find_map(|words| Some((words, lane(words)?)))?;
+        // Those of an earlier attempt say nothing about this one.
+        let is_earlier = self.release.state == ReleaseState::Trial && words.at < self.record.at.as_second();
+        let deleted = |at: Timestamp| format!("deleted at {}", clock(at, &self.context.options.zone));
+        (!is_earlier).then(|| Evidence {
+            title: format!("Last log lines of {}", words.name),
+            note: lane.gone_by.map(deleted).unwrap_or_default(),
+            lines: last_lines(words, rows.into(), &self.context),
+        })
+    }
+
+    /// Returns the last error of a step, unless the verdict says more.
+    fn failed_step(&self, width: u16) -> Option<Evidence> {
+        let matters = self.failure().map_or(self.is_running(), |failure| *failure == ReleaseFailure::NotStarted);
+        let events = self.context.cluster.events.iter().rev().take_while(|event| matters && event.at >= self.record.at);
+        let mut failures = events.filter_map(|event| match &event.kind {
+            EventKind::OperationEnded { kind, outcome: Outcome::Failed(text), .. } if kind.is_of_release() => {
+                Some((event.at, text))
+            }
+            _ => None,
+        });
+        let (at, text) = failures.next()?;
+        let lines = wrap(&Line::from(self.context.complete(&self.context.sentence(text))), width);
+        Some(Evidence { title: "Last failure".to_owned(), note: clock(at, &self.context.options.zone), lines })
     }
 
     fn draw(&self, frame: &mut Frame, area: Rect) {
-        let (theme, is_wide) = (self.context.theme(), area.width >= WIDE);
-        let wrapped =
-            |lines: Vec<Line<'static>>, width| -> Vec<Line> { lines.iter().flat_map(|it| wrap(it, width)).collect() };
-        let mut text = self.outlook();
-        text[0].spans.splice(..0, [self.title(), "  ".into()]);
-        let (text, table) = (wrapped(text, indented(area).width), self.table());
-        let past =
-            wrapped(self.past(), (if is_wide { area.width - TABLE_WIDTH } else { area.width }).saturating_sub(4));
-        let past_rows = rows_of(&past).min(area.height / 7) + 2;
-        let lists = if is_wide { (rows_of(&table) + 2).max(past_rows) } else { rows_of(&table) + past_rows };
-        let words = self.final_logs();
-        let events = match words {
-            Some(_) => area.height.saturating_sub(rows_of(&text) + lists).min(area.height / 3 + 2),
-            None if area.height >= MIN_HEIGHT_WITH_EVENTS => area.height / 4,
-            None => 0,
+        let (theme, width, is_wide) = (self.context.theme(), indented(area).width, area.width >= WIDE);
+        let mut text = wrap(&Line::from(vec![self.title(), "  ".into(), self.sentence()]), width);
+        text.push(self.steps());
+        let evidence = self
+            .final_logs(area.height / 4)
+            .or_else(|| self.failed_step(width.saturating_sub(2)))
+            .or_else(|| self.versions());
+        let evidence_rows = evidence.as_ref().map_or(0, |it| (rows_of(&it.lines) + 2).min(area.height / 3 + 1));
+        let (lanes, releases) = (self.lanes(), self.releases());
+        let room = area.height.saturating_sub(rows_of(&text) + evidence_rows);
+        let [chart_rows, lane_rows, release_rows] = share_rows(room, [rows_of(&lanes), rows_of(&releases)], is_wide);
+        let heights = [rows_of(&text), chart_rows, lane_rows + release_rows, evidence_rows];
+        let [top, charts, lists, bottom] = Layout::vertical(heights.map(Constraint::Length)).areas(area);
+        let [droplets, list] = if is_wide {
+            Layout::horizontal([Constraint::Fill(1); 2]).areas(lists)
+        } else {
+            Layout::vertical([lane_rows, release_rows].map(Constraint::Length)).areas(lists)
         };
-        let charts = area.height.saturating_sub(rows_of(&text) + lists + events);
-        let heights = [rows_of(&text), if charts >= MIN_CHART { charts } else { 0 }, lists, events];
-        let [top, charts, lists, events] = Layout::vertical(heights.map(Constraint::Length)).areas(area);
         frame.render_widget(Paragraph::new(text), indented(top));
         self.draw_charts(frame, charts);
-        let (block, [versions, history]) = if is_wide {
-            (
-                panel(theme, "Versions".bold()),
-                Layout::horizontal([Constraint::Length(TABLE_WIDTH), Constraint::Fill(1)]).areas(lists),
-            )
-        } else {
-            (
-                Block::new().padding(Padding::horizontal(2)),
-                Layout::vertical([Constraint::Length(rows_of(&table)), Constraint::Fill(1)]).areas(lists),
-            )
-        };
-        frame.render_widget(Paragraph::new(table).block(block), versions);
-        frame.render_widget(Paragraph::new(past).block(panel(theme, "Releases".bold())), history);
-        if let Some(words) = words {
-            let block = panel(theme, format!("Last lines of {}", words.name).bold());
-            let lines = last_lines(words, block.inner(events).height.into(), &self.context);
-            return frame.render_widget(Paragraph::new(lines).block(block), events);
+        self.draw_lanes(frame, droplets, &lanes);
+        let block = panel(theme, "Releases".bold());
+        frame.render_widget(Paragraph::new(fit_lines(releases, block.inner(list))).block(block), list);
+        if let Some(Evidence { title, note: text, lines }) = evidence {
+            let block = panel(theme, title.bold()).title(note(Span::styled(text, theme.label)));
+            frame.render_widget(Paragraph::new(lines).block(block), bottom);
         }
-        draw_last_events(frame, events, &self.context, |event| match &event.kind {
-            EventKind::OperationEnded { kind, .. } | EventKind::OperationRefused { kind, .. } => kind.is_of_release(),
-            _ => false,
-        });
     }
 }
 
+/// The panel at the bottom, with what helps most to judge the new version.
+struct Evidence {
+    title: String,
+    note: String,
+    lines: Vec<Line<'static>>,
+}
+
+/// Divides rows among the charts, the droplets and the releases. If these are side by side, the releases need none of their own.
+fn share_rows(room: u16, [lanes, releases]: [u16; 2], is_wide: bool) -> [u16; 3] {
+    let (lanes, releases) =
+        if is_wide { (lanes.max(releases + 1), 0) } else { (lanes, releases.min(room / 8).max(1) + 2) };
+    // In a small terminal, the droplets matter more than earlier releases.
+    let releases = if room >= MIN_CHART + releases + 5 { releases } else { 0 };
+    let rest = room - releases;
+    let most = if rest >= MIN_CHART + 3 { (rest * 3 / 5).min(rest - MIN_CHART) } else { rest };
+    let lanes = lanes.saturating_add(2).min(most);
+    [if rest - lanes >= MIN_CHART { rest - lanes } else { 0 }, lanes, releases]
+}
+
+/// Shortens lines that end with a result and a machine. The machine goes first. Then the result is wrapped, or cut if rows are scarce.
+fn fit_lines(lines: Vec<Line<'static>>, area: Rect) -> Vec<Line<'static>> {
+    let mut spare = area.height.saturating_sub(rows_of(&lines));
+    let mut fitted = Vec::new();
+    for mut line in lines {
+        if line.width() <= area.width.into() {
+            fitted.push(line);
+            continue;
+        }
+        line.spans.pop();
+        let Some(text) = line.spans.pop() else { continue };
+        let (indent, room) = (line.width(), area.width.saturating_sub(u16::try_from(line.width()).unwrap_or(0)));
+        let mut rows = wrap(&Line::from(text.clone()), room);
+        match spare.checked_sub(rows_of(&rows) - 1) {
+            Some(left) => spare = left,
+            None => rows = vec![Span::styled(fit(&text.content, room.into()), text.style).into()],
+        }
+        let starts = [line].into_iter().chain(std::iter::repeat(" ".repeat(indent).into()));
+        fitted.extend(starts.zip(rows).map(|(start, row)| start.spans.into_iter().chain(row.spans).collect::<Line>()));
+    }
+    fitted
+}
+
 /// Draws errors and response time. Returns false if the cluster has neither.
-fn draw_responses(frame: &mut Frame, area: Rect, context: &Context, charts: Charts) -> bool {
+fn draw_responses(frame: &mut Frame, area: Rect, context: &Context, charts: Charts, trial: Option<&Trial>) -> bool {
     let is_known = |metric: &Metric| value::series(context.cluster, *metric, None).is_some_and(|it| !it.is_empty());
     let metrics: Vec<Metric> = [Metric::Errors, Metric::ResponseTime].into_iter().filter(is_known).collect();
-    for (metric, place) in
-        metrics.iter().zip(Layout::horizontal(vec![Constraint::Fill(1); metrics.len()]).split(area).iter())
-    {
-        charts.metric(frame, *place, *metric, None);
+    let places = Layout::horizontal(vec![Constraint::Fill(1); metrics.len()]).split(area);
+    for (metric, place) in metrics.iter().zip(places.iter()) {
+        let values = trial.and_then(|trial| match metric {
+            Metric::Errors => Some([trial.errors_before? * 100.0, trial.errors_since? * 100.0]),
+            _ => Some([trial.response_time_before?, trial.response_time_since?]),
+        });
+        let note =
+            values.map(|[before, since]| format!("{} before, {} since", metric.format(before), metric.format(since)));
+        charts.noting(&note.unwrap_or_default()).metric(frame, *place, *metric, None);
     }
     !metrics.is_empty()
 }
@@ -335,13 +273,13 @@ impl View for ReleasePage {
     }
 
     fn draw(&mut self, frame: &mut Frame, area: Rect, context: &Context) {
-        let snapshot = context.cluster.awaited_snapshot();
+        let taking = context.cluster.awaited_snapshot().map(|name| {
+            let title = Span::styled(format!("Taking snapshot {name}  "), context.theme().capacity).bold();
+            [title].into_iter().chain(first_steps(context.theme(), 0, Progress::Running)).collect::<Line>()
+        });
         let [top, area] =
-            Layout::vertical([Constraint::Length(snapshot.is_some().into()), Constraint::Fill(1)]).areas(area);
-        frame.render_widget(
-            Line::styled(format!(" Taking snapshot {}", snapshot.unwrap_or_default()), context.theme().capacity),
-            top,
-        );
+            Layout::vertical([Constraint::Length(taking.is_some().into()), Constraint::Fill(1)]).areas(area);
+        frame.render_widget(taking.unwrap_or_default(), indented(top));
         if let Some(comparison) = Comparison::new(*context) {
             return comparison.draw(frame, area);
         }
@@ -366,6 +304,7 @@ fn draw_before_first(frame: &mut Frame, area: Rect, context: &Context) {
     let heights = [Constraint::Length(rows_of(&lines)), Constraint::Length(area.height / 2), Constraint::Fill(1)];
     let [text, charts, list] = Layout::vertical(heights).areas(area);
     frame.render_widget(Paragraph::new(lines), indented(text));
-    let list = if draw_responses(frame, charts, context, Charts::new(context)) { list } else { charts.union(list) };
+    let list =
+        if draw_responses(frame, charts, context, Charts::new(context), None) { list } else { charts.union(list) };
     frame.render_widget(Paragraph::new(snapshots).block(panel(context.theme(), "Snapshots".bold())), list);
 }

@@ -13,7 +13,7 @@ use crate::control::scaling::{OperationKind, Outcome};
 use crate::control::worker::ConnectionState;
 use crate::model::cluster::{Metric, elapsed};
 use crate::model::findings::Level;
-use crate::model::policy::{Policy, ScalingAction};
+use crate::model::policy::{Policy, Refusal, ScalingAction};
 use crate::model::release::{NextStep, ReleaseProgress};
 use crate::tui::format::clock;
 use crate::tui::status::{connection_problem, problems};
@@ -34,6 +34,10 @@ pub struct Autoscaler {
     pub problems: Vec<Line<'static>>,
     /// How long the running operation has taken: `8s of about 14s`.
     pub time: Option<String>,
+    /// Whether autoscaling is on here and wants no change.
+    pub is_steady: bool,
+    /// Whether `lines` only has the targets.
+    pub shows_limits: bool,
 }
 
 impl Autoscaler {
@@ -90,6 +94,8 @@ impl Autoscaler {
             lines,
             problems: Vec::new(),
             time: None,
+            is_steady: false,
+            shows_limits: false,
         };
         let operation = |running: &RunningOperation| Self {
             time: Some(running.time(context)),
@@ -115,19 +121,23 @@ impl Autoscaler {
             return summary("Connecting", theme.label, String::new(), vec!["Reading the cluster …".into()]);
         };
         let remark = || cluster.remark().map(|text| Line::from(context.complete(&text)));
-        let hint =
-            release_step(context).or_else(remark).unwrap_or_else(|| Line::styled(limits(&cluster.policy), theme.label));
+        let news = release_step(context).or_else(remark);
+        let shows_limits = news.is_none();
+        let hint = news.unwrap_or_else(|| Line::styled(limits(&cluster.policy), theme.label));
         if !cluster.auto {
             let scaler = cluster.observation.as_ref().and_then(|seen| seen.scaled_by());
             let title = scaler.map(|scaler| format!("{} scales this cluster", scaler.host));
             let title = title.as_deref().unwrap_or("Autoscaling is off here");
             let advice = cluster.observation.as_ref().map(|seen| format!("Recommended: {}", decision.describe(seen)));
-            return summary(title, theme.label, advice.unwrap_or_default(), vec![hint]);
+            return Self { shows_limits, ..summary(title, theme.label, advice.unwrap_or_default(), vec![hint]) };
         }
         if decision.action != decision.wanted {
             let refusals: Vec<String> = decision.blocked_by.iter().map(|refusal| cluster.explain(refusal)).collect();
             let wanted = format!("Would {}: {}", decision.wanted, cluster.why(decision));
-            return summary("Waiting", theme.warning, refusals.join("; "), vec![Line::styled(wanted, theme.label)]);
+            // A quiet night at the minimum needs no attention.
+            let is_at_minimum = matches!(decision.blocked_by.first(), Some(Refusal::AtMinimum { .. }));
+            let (title, style) = if is_at_minimum { ("No change", theme.label) } else { ("Waiting", theme.warning) };
+            return summary(title, style, refusals.join("; "), vec![Line::styled(wanted, theme.label)]);
         }
         let is_held = matches!(cluster.outlook(), Some(Next::Wait(_) | Next::Blocked(_)));
         let title = match decision.action {
@@ -136,8 +146,10 @@ impl Autoscaler {
             ScalingAction::Down => OperationKind::DOWN.activity,
             ScalingAction::NoChange => "No change",
         };
-        let style = if decision.action == ScalingAction::NoChange { theme.label } else { theme.capacity };
-        summary(title, style, cluster.why(decision), vec![hint])
+        let is_steady = decision.action == ScalingAction::NoChange;
+        let style = if is_steady { theme.label } else { theme.capacity };
+        let reason = decision.explain(cluster.observation.as_deref()).to_string();
+        Self { is_steady, shows_limits, ..summary(title, style, reason, vec![hint]) }
     }
 }
 

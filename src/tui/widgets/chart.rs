@@ -32,6 +32,8 @@ pub struct Chart<'a> {
     theme: &'a Theme,
     area: Rect,
     pub graph: Graph,
+    /// The columns at the right end that are after the present.
+    future: u16,
 }
 
 impl<'a> Chart<'a> {
@@ -39,12 +41,22 @@ impl<'a> Chart<'a> {
         let inner = area.inner(Margin::new(1, 1));
         let scale = SCALE_WIDTH.min(inner.width);
         let values = Rect { x: inner.x + scale, width: inner.width.saturating_sub(scale + 1), ..inner };
-        Self { theme: context.theme(), area, graph: Graph::new(values, context.options) }
+        Self { theme: context.theme(), area, graph: Graph::new(values, context.options), future: 0 }
     }
 
-    /// Returns the number of values that fit.
+    /// Leaves a share of the width to the future.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a share of the width")]
+    pub fn with_future(self, share: f64) -> Self {
+        Self { future: (f64::from(self.graph.area.width) * share).ceil() as u16, ..self }
+    }
+
+    pub fn past_area(&self) -> Rect {
+        Rect { width: self.graph.area.width.saturating_sub(self.future), ..self.graph.area }
+    }
+
+    /// Returns the number of past values that fit.
     pub fn capacity(&self) -> usize {
-        self.graph.capacity().into()
+        usize::from(self.past_area().width) * usize::from(self.graph.values_per_column())
     }
 
     /// Draws the panel, with a dotted line at each of the `guides`.
@@ -108,9 +120,15 @@ impl<'a> Chart<'a> {
     pub fn draw_span(&self, frame: &mut Frame, [first, last]: [usize; 2], name: &str) {
         let (x, area) = (self.graph.x_of(first), self.graph.area);
         let width = usize::from(self.graph.x_of(last).saturating_sub(x)).saturating_sub(1);
-        let name = if name.len() + 2 <= width { format!(" {name} ") } else { String::new() };
+        let name = format!(" {name} ");
+        let [before, within] = match name.len() {
+            length if length <= width => ["", name.as_str()],
+            length if length <= usize::from(x.saturating_sub(area.x)) => [name.as_str(), ""],
+            _ => ["", ""],
+        };
+        let x = x.saturating_sub(u16::try_from(before.len()).unwrap_or(0)).max(area.x);
         let place = Rect { x, height: 1, ..area }.intersection(area);
-        frame.render_widget(Span::styled(format!("├{name:─^width$}┤"), self.theme.capacity), place);
+        frame.render_widget(Span::styled(format!("{before}├{within:─^width$}┤"), self.theme.capacity), place);
     }
 }
 

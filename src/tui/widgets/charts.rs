@@ -1,5 +1,8 @@
 //! The charts of the API's samples. Those of a page share their period and their cursor.
 
+mod demand;
+
+pub use demand::needed_droplets;
 use jiff::Timestamp;
 use ratatui::Frame;
 use ratatui::layout::Rect;
@@ -49,13 +52,22 @@ pub struct Charts<'a> {
     /// A part of the period that is marked, with its name.
     marked: Option<([Timestamp; 2], &'static str)>,
     ends_now: bool,
+    /// What the border of a metric says about it.
+    note: &'a str,
 }
 
 impl<'a> Charts<'a> {
     /// Charts of the selected period.
     pub fn new(context: &'a Context<'a>) -> Self {
         let ends_now = stale_for(context.cluster, context.now).is_none();
-        Self { context, period: Period::new(context), cursor: context.settings.cursor, marked: None, ends_now }
+        Self {
+            context,
+            period: Period::new(context),
+            cursor: context.settings.cursor,
+            marked: None,
+            ends_now,
+            note: "",
+        }
     }
 
     /// Shows this period instead of that of the metrics.
@@ -68,6 +80,15 @@ impl<'a> Charts<'a> {
     pub fn marking(self, times: Option<[Timestamp; 2]>, name: &'static str) -> Self {
         let period = times.map_or(self.period, |[start, _]| self.period.closer_to(start));
         Self { period, marked: times.map(|times| (times, name)), ..self }
+    }
+
+    #[must_use]
+    pub fn noting(self, note: &'a str) -> Self {
+        Self { note, ..self }
+    }
+
+    pub fn period(&self) -> Period {
+        self.period
     }
 
     /// Draws a chart of the cluster. Returns the area of the values.
@@ -88,6 +109,10 @@ impl<'a> Charts<'a> {
     pub fn metric(&self, frame: &mut Frame, area: Rect, metric: Metric, member: Option<&Member>) {
         let (context, chart) = (self.context, Chart::new(area, self.context));
         let (series, current) = (value::series(context.cluster, metric, member), Value::new(context, metric, member));
+        // The reason above the chart names this sample, and not the mean of several.
+        let mut needs = context.cluster.decision.iter().flat_map(|it| &it.rules).filter_map(|rule| rule.need);
+        let need = needs.find(|need| need.metric == metric && member.is_none());
+        let current = need.map_or(current, |need| current.replace(Some(need.value)));
         let counts = self.period.counts(&context.cluster.history.serving, chart.capacity());
         // The API forgets the metrics of deleted droplets. The recording has those that it has seen.
         let replay = context.recorded.map(|past| &past.replay).filter(|_| member.is_none());
@@ -99,7 +124,7 @@ impl<'a> Charts<'a> {
             .enumerate()
             .any(|(index, pair)| pair[1].is_some() && pair[1] < pair[0] && !is_recorded(index));
         let is_partial = member.is_none() && metric.scope() == Scope::Droplet && has_shrunk;
-        let note = Span::styled(if is_partial { "without deleted droplets" } else { "" }, context.theme().label);
+        let note = Span::styled(if is_partial { "without deleted droplets" } else { self.note }, context.theme().label);
         let heading =
             Heading { name: metric.title(), value: self.value(&chart, series, metric, current.span(context)), note };
         let values = series.map(|series| self.period.values(series, chart.capacity(), metric.busy()));

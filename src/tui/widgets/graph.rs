@@ -95,6 +95,31 @@ impl Graph {
             }
         }
     }
+
+    /// Draws only the upper edge of a curve, in front of what is there.
+    pub fn draw_line(self, buffer: &mut Buffer, curve: &Curve) {
+        let (per_row, per_column) = (self.steps_per_row(), usize::from(self.values_per_column()));
+        let mut previous = None;
+        for (index, value) in curve.values.iter().enumerate().filter_map(|(index, value)| Some((index, (*value)?))) {
+            let position = (self.x_of(index), self.y_of(value / curve.top));
+            let Some(cell) = buffer.cell_mut(position).filter(|_| self.area.contains(position.into())) else {
+                continue;
+            };
+            let (dots, level) =
+                (DOTS[index % per_column], height(value / curve.top, self.steps()).saturating_sub(1) % per_row);
+            let dot = if self.is_braille { dots[level + 1] ^ dots[level] } else { 0 };
+            let dots = previous.filter(|(place, _)| *place == position).map_or(dot, |(_, other)| dot | other);
+            let symbol = char::from_u32(EMPTY_BRAILLE | dots).filter(|_| self.is_braille).unwrap_or('─');
+            cell.reset();
+            cell.set_char(symbol).set_style((curve.style)(index, value));
+            previous = Some((position, dots));
+        }
+    }
+
+    /// Returns how an area looks, and a line.
+    pub fn legend_symbols(self) -> [&'static str; 2] {
+        if self.is_braille { ["⣿", "⠒"] } else { ["█", "─"] }
+    }
 }
 
 /// Returns a share in steps. A known value is visible even if it is 0.

@@ -20,7 +20,7 @@ pub mod value;
 
 pub use autoscaler::Autoscaler;
 pub use chart::{Chart, Heading};
-pub use charts::{ChartSubject, Charts};
+pub use charts::{ChartSubject, Charts, needed_droplets};
 pub use cursor::TimeCursor;
 pub use droplets::{ColumnSet, DropletTable, PanelGrid, droplet_metrics, droplet_records, public_address};
 pub use graph::Curve;

@@ -50,7 +50,7 @@ impl<'a> RunningOperation<'a> {
             "" => String::new(),
             // The title says it all.
             _ if self.state.kind.is_of_release() => String::new(),
-            reason => format!("At {}: {reason}", clock(self.state.started_at, &context.options.zone)),
+            reason => format!("{reason} (at {})", clock(self.state.started_at, &context.options.zone)),
         }
     }
 

@@ -28,6 +28,7 @@ mod reboot;
 mod recording;
 mod release;
 mod tabs;
+mod why;
 
 /// The app on a screen of a certain size.
 pub struct Screen {

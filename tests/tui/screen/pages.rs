@@ -69,8 +69,8 @@ fn the_release_page_compares_both_versions() {
     });
     for text in [
         "Trying web-v2",
-        "Clones        3                 1",
-        "● trial  ○ 1 droplet  ○ 1 droplet",
+        "1 clone     20% of traffic",
+        "✓ snapshot  ✓ booted  ✓ healthy  ● trial  ○ 0 of 3 replaced",
         "╭ Server errors",
         "╭ Response p95",
     ] {
@@ -279,5 +279,5 @@ fn a_failed_droplet_is_named_as_the_cause() {
         Arc::make_mut(&mut cluster.policy).min = 3;
         cluster.decision = Some(Arc::new(dropscale::policy::decide(seen, &cluster.spec, &cluster.policy)));
     });
-    screen.expect("scale up: web002 failed: 2 of 3 serve, and the minimum is 3");
+    screen.expect("3 → 4: web002 failed, and the minimum is 3");
 }

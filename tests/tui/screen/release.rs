@@ -107,3 +107,33 @@ fn going_back_first_offers_to_retire_the_base_droplet() {
     screen.expect("takes the place");
     screen.expect("Do not delete it");
 }
+
+#[test]
+fn a_rejection_is_said_once_with_the_step_that_failed() {
+    let mut screen = after_release(ReleaseState::Rejected, "5xx-10-670");
+    screen.keys("R");
+    for (width, height) in [(80, 24), (200, 60), (120, 36)] {
+        screen.resize(width, height);
+        screen.expect("web-next was rejected  6.7% of all responses are server errors, 0.1% before.");
+        screen.expect("✓ snapshot  ✓ booted  ✓ healthy  ✗ trial  ○ all  ✓ taken back");
+        assert_eq!(screen.text().matches("6.7%").count(), 1);
+        screen.expect("--retire-base");
+        screen.expect("╭ Droplets");
+    }
+    insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
+        insta::assert_snapshot!("release_rejected", screen.text());
+    });
+}
+
+#[test]
+fn a_release_and_its_reasons_are_drawn_at_any_size() {
+    for (state, verdict) in [(ReleaseState::Rejected, "start"), (ReleaseState::Accepted, "works-1800-10-10")] {
+        let mut screen = after_release(state, verdict);
+        for keys in ["R", "w"] {
+            screen.keys(keys);
+            for (width, height) in (12..26).map(|height| (50 + height % 3 * 30, height)) {
+                screen.resize(width, height);
+            }
+        }
+    }
+}

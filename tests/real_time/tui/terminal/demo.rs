@@ -72,7 +72,7 @@ fn one_key_releases_a_working_version_and_another_a_broken_one() {
         pty.expect("web001");
         pty.keys(key);
         pty.keys("R");
-        pty.expect(&format!("release {snapshot}, from"));
+        pty.expect(&format!("Trying {snapshot}"));
     }
 }
 
