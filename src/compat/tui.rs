@@ -7,6 +7,7 @@ use crossterm::event::Event;
 use tokio::sync::{mpsc, watch};
 
 use super::worker::{Command, convert};
+use crate::app::commands::palette;
 use crate::control::worker::AppState;
 use crate::model::cluster::Droplet;
 use crate::tui::task::Task as New;
@@ -54,6 +55,11 @@ impl Task {
 }
 
 impl App {
+    /// Opens the overview, or the list of clusters.
+    pub fn new(state: Arc<AppState>, options: Options) -> Self {
+        Self::open(state, options, palette::parse)
+    }
+
     /// Handles input. Returns what the event loop has to do.
     pub fn handle_event(&mut self, event: &Event) -> Vec<Task> {
         self.handle_input(event).into_iter().map(Task::describing).collect()
@@ -76,5 +82,5 @@ pub fn run(
     let runtime = tokio::runtime::Builder::new_current_thread().build().map_err(TuiError::Terminal)?;
     let pass = move || runtime.block_on(convert(received, commands, Command::describing));
     thread::Builder::new().name("commands".to_owned()).spawn(pass).map_err(TuiError::Terminal)?;
-    show(state, sender, options, None)
+    show(state, sender, options, None, palette::parse)
 }

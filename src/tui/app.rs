@@ -20,6 +20,7 @@ use jiff::Timestamp;
 use past::Present;
 
 use super::Options;
+use super::command::CommandParser;
 use super::demo::Demo;
 use super::frame::Toast;
 use super::live::Live;
@@ -43,11 +44,12 @@ struct AppShared {
     live: Option<Live>,
     past: Option<RecordedPast>,
     targets: RefCell<Targets>,
+    parse_command: CommandParser,
 }
 
 impl AppShared {
     fn context<'a>(&'a self, filter: &'a str) -> Context<'a> {
-        let Self { options, state, settings, now, is_paused, live, past, targets } = self;
+        let Self { options, state, settings, now, is_paused, live, past, targets, parse_command } = self;
         let cluster = state.cluster(settings.cluster);
         Context {
             state,
@@ -60,6 +62,7 @@ impl AppShared {
             live: live.as_ref(),
             recorded: past.as_ref().filter(|past| past.cluster == settings.cluster),
             targets,
+            parse_command: *parse_command,
         }
     }
 }
@@ -104,7 +107,7 @@ pub struct App {
 
 impl App {
     /// Opens the overview, or the list of clusters.
-    pub fn new(state: Arc<AppState>, options: Options) -> Self {
+    pub(crate) fn open(state: Arc<AppState>, options: Options, parse_command: CommandParser) -> Self {
         let settings = Settings {
             cluster: options.cluster.min(
                 (state.clusters.len() + state.account.as_ref().map_or(0, |it| it.watched.len())).saturating_sub(1),
@@ -126,6 +129,7 @@ impl App {
             live: None,
             past: None,
             targets: RefCell::default(),
+            parse_command,
         };
         let mut app = Self {
             shared,

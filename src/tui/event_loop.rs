@@ -11,6 +11,7 @@ use futures::future::OptionFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
+use super::command::CommandParser;
 use super::live_feed::{LiveFeed, LiveRequest};
 use super::log_feed::{self, LogRequest};
 use super::replay_feed::ReplayFeed;
@@ -51,6 +52,7 @@ pub fn show(
     commands: mpsc::Sender<Command>,
     options: watch::Receiver<Options>,
     recorder: Option<Arc<Recorder>>,
+    parse_command: CommandParser,
 ) -> Result<TuiExit, TuiError> {
     let replay = recorder.and_then(|recorder| ReplayFeed::start(recorder, state.clone()).ok());
     let tty = Arc::new(Tty::open(options.borrow().mouse)?);
@@ -61,7 +63,8 @@ pub fn show(
     let session = TerminalSession::begin(Arc::clone(&tty))?;
     terminal::watch_hangup(Arc::clone(&tty), send_control.clone()).map_err(TuiError::Terminal)?;
     terminal::read_input(tty, send_input, send_control).map_err(TuiError::Terminal)?;
-    runtime.block_on(EventLoop { replay, ..EventLoop::new(session, state, commands, options) }.run(input, control))
+    let event_loop = EventLoop::new(session, state, commands, options, parse_command);
+    runtime.block_on(EventLoop { replay, ..event_loop }.run(input, control))
 }
 
 /// The name of a saved file, or the error.
@@ -92,8 +95,9 @@ impl EventLoop {
         mut state: watch::Receiver<Arc<AppState>>,
         commands: mpsc::Sender<Command>,
         mut options: watch::Receiver<Options>,
+        parse_command: CommandParser,
     ) -> Self {
-        let app = App::new(Arc::clone(&state.borrow_and_update()), options.borrow_and_update().clone());
+        let app = App::open(Arc::clone(&state.borrow_and_update()), options.borrow_and_update().clone(), parse_command);
         Self {
             app,
             session,

@@ -35,6 +35,7 @@ mod view;
 mod widgets;
 
 pub use app::App;
+pub(crate) use command::{CommandError, Request, limits_until};
 pub use demo::DemoVersions;
 pub use event_loop::TuiExit;
 pub(crate) use event_loop::show;
@@ -43,8 +44,10 @@ pub use log_feed::LogRequest;
 pub use options::Options;
 #[doc(hidden)]
 pub use replay_feed::RecordedPast;
+pub(crate) use tab::Tab;
 pub use terminal::TuiError;
 pub use theme::{Colors, Theme, ThemeError};
+pub(crate) use view::Context;
 
 pub use crate::compat::tui::{Task, run};
 pub use crate::config::keymap::Keymap;

@@ -9,7 +9,7 @@ use ratatui::Frame;
 use ratatui::layout::{Position, Rect};
 use tui_input::InputRequest;
 
-use super::command::adapt_advice;
+use super::command::{CommandParser, adapt_advice};
 use super::export::Records;
 use super::live::Live;
 use super::replay_feed::RecordedPast;
@@ -141,6 +141,7 @@ pub struct Context<'a> {
     pub recorded: Option<&'a RecordedPast>,
     /// What can be clicked.
     pub targets: &'a RefCell<Targets>,
+    pub(crate) parse_command: CommandParser,
 }
 
 impl<'a> Context<'a> {

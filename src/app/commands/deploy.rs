@@ -16,12 +16,12 @@ use crate::control::observe::find_image;
 use crate::control::scaling::{Change, OperationKind, Plan, PlannedDroplets};
 use crate::control::setup::{SetupError, SnapshotTaker};
 use crate::control::worker::{ClusterController, ReleaseEnd, ReleaseError, cancelled_by};
-use crate::model::cluster::{Droplet, Image, Observation};
+use crate::model::cluster::{ClusterSpec, Droplet, Image, Observation};
 use crate::model::policy::{NotReleased, Refusal};
 use crate::model::release::{Deployment, ReleaseProgress, Rollout, describe_end, unused_snapshots};
 use crate::util::text::capitalize;
 
-#[derive(Debug, Clone, Default, Args)]
+#[derive(Debug, Clone, Default, PartialEq, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub struct DeployArgs {
     /// Name or ID of the snapshot [default: a new one of the base droplet]
@@ -46,10 +46,37 @@ pub struct DeployArgs {
     pub yes: bool,
     /// Replace the clones although the snapshot is in use, for new SSH keys or user data. Takes no new snapshot
     #[arg(long, conflicts_with = "undo")]
-    renew: bool,
+    pub(super) renew: bool,
     /// Keep the last log lines of clones that fail, and print the errors among them. They may contain secrets
     #[arg(long)]
-    keep_logs: bool,
+    pub(super) keep_logs: bool,
+}
+
+impl DeployArgs {
+    /// Returns what the arguments ask for, or `None` if there is nothing to undo. `image` is the snapshot that they name.
+    pub(super) fn deployment(
+        &self,
+        image: Option<&Image>,
+        observation: &Observation,
+        spec: &ClusterSpec,
+    ) -> Result<Option<Deployment>, Refusal> {
+        let size = self.size.as_deref();
+        let running =
+            Deployment::resume(observation).filter(|running| size.is_none_or(|size| size == running.version().size));
+        let deployment = match (image, running) {
+            _ if self.undo => Deployment::undo(observation),
+            (Some(image), _) => Some(Deployment::of(image, size, observation, spec)?),
+            (None, Some(running)) => Some(running),
+            (None, None) if self.renew => {
+                Some(Deployment::of(observation.require_snapshot(spec)?, size, observation, spec)?)
+            }
+            (None, None) => Some(Deployment::of_new_snapshot(size, observation, spec)?),
+        };
+        Ok(deployment.map(|deployment| {
+            let deployment = if self.renew { deployment.renewing() } else { deployment };
+            Deployment { is_strict: self.strict, ..deployment }.with_options(self.extra, self.retire_base)
+        }))
+    }
 }
 
 /// A repeated job must not replace each clone twice.
@@ -129,30 +156,16 @@ impl DeployCommand<'_> {
         self.conclude(end, &deployment).map(Some)
     }
 
-    /// Returns what the arguments ask for.
     async fn read_request(&self, observation: &Observation) -> Result<Deployment, Failure> {
-        let (args, spec, size) = (self.args, self.session.spec(), self.args.size.as_deref());
-        let running =
-            Deployment::resume(observation).filter(|running| size.is_none_or(|size| size == running.version().size));
-        let deployment = match (&args.snapshot, running) {
-            _ if args.undo => Deployment::undo(observation).ok_or_else(|| {
-                Failure::new(
-                    Exit::Refused,
-                    "there is no release to take back. `dropscale deploy NAME` releases any snapshot",
-                )
-            })?,
-            (Some(name), _) => {
-                let image = find_image(&*self.session.client, name).await?;
-                Deployment::of(&image.map_err(|_| no_snapshot(name, observation))?, size, observation, spec)?
+        let image = match &self.args.snapshot {
+            Some(name) => {
+                Some(find_image(&*self.session.client, name).await?.map_err(|_| no_snapshot(name, observation))?)
             }
-            (None, Some(running)) => running,
-            (None, None) if self.args.renew => {
-                Deployment::of(observation.require_snapshot(spec).map_err(Refusal::from)?, size, observation, spec)?
-            }
-            (None, None) => Deployment::of_new_snapshot(size, observation, spec)?,
+            None => None,
         };
-        let deployment = if self.args.renew { deployment.renewing() } else { deployment };
-        Ok(Deployment { is_strict: args.strict, ..deployment }.with_options(args.extra, args.retire_base))
+        let nothing = "there is no release to take back. `dropscale deploy NAME` releases any snapshot";
+        let deployment = self.args.deployment(image.as_ref(), observation, self.session.spec())?;
+        deployment.ok_or_else(|| Failure::new(Exit::Refused, nothing))
     }
 
     fn plan(&self, deployment: &Deployment, observation: &Observation) -> Result<Plan, Refusal> {

@@ -279,7 +279,7 @@ pub fn show(
     }
     let style = Style { ascii: options.borrow().ascii, ..Style::default() };
     let command_flags = options.borrow().command_flags.clone();
-    let shown = tui::show(handle.state.clone(), handle.commands.clone(), options, recorder);
+    let shown = tui::show(handle.state.clone(), handle.commands.clone(), options, recorder, super::palette::parse);
     let state = handle.state.clone();
     let before = Arc::clone(&state.borrow());
     runtime.block_on(handle.stop(STOP_TIMEOUT));

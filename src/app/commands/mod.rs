@@ -21,6 +21,7 @@ mod line;
 mod logs;
 mod man;
 mod operator;
+pub mod palette;
 mod pause;
 mod reboot;
 mod rehearse;

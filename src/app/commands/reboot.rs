@@ -14,7 +14,7 @@ use crate::model::cluster::Role;
 #[derive(Debug, Clone, Args)]
 pub struct RebootArgs {
     #[command(flatten)]
-    droplet: DropletArgs,
+    pub(super) droplet: DropletArgs,
     /// Cut the power, for a droplet that ignores a reboot. Data that is not on disk yet is lost
     #[arg(long)]
     power_cycle: bool,
@@ -23,11 +23,17 @@ pub struct RebootArgs {
     interrupt_jobs: bool,
 }
 
+impl RebootArgs {
+    pub(super) fn method(&self) -> RebootMethod {
+        if self.power_cycle { RebootMethod::PowerCycle } else { RebootMethod::Graceful }
+    }
+}
+
 pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;
     let id = find_member(&evaluation.observation, &args.droplet.name, Role::Clone)?.droplet.id;
-    let change = Change::Reboot(id, if args.power_cycle { RebootMethod::PowerCycle } else { RebootMethod::Graceful });
+    let change = Change::Reboot(id, args.method());
     let Some(plan) = scale::ask(&change, args.droplet.yes, &evaluation, session, console)? else {
         return Ok(Exit::Done);
     };

@@ -8,6 +8,7 @@ use crate::control::scaling::OperationKind;
 use crate::control::worker::Command;
 use crate::model::cluster::{DropletId, Role};
 use crate::model::findings::Level;
+use crate::tui::command::open_ssh;
 use crate::tui::overlays::{
     Confirm, Help, LimitsDialog, Question, SnapshotList, choose_copy, choose_export, confirm, palette, take_back,
 };
@@ -66,7 +67,10 @@ impl App {
                 }
                 None => vec![Effect::Toast(Level::Info, "There is nothing to save here yet".to_owned())],
             },
-            KeyAction::Ssh => vec![open_ssh(&context, page.view.droplet())],
+            KeyAction::Ssh => {
+                let droplet = page.view.droplet().and_then(|id| context.cluster.observation.as_ref()?.droplet(id));
+                vec![open_ssh(droplet, context.state.demo)]
+            }
             KeyAction::OnlyErrors | KeyAction::LogDroplet => {
                 vec![Effect::Press(KeyAction::Logs), Effect::Press(action)]
             }
@@ -115,13 +119,4 @@ fn next_range(current: Duration, is_longer: bool) -> Vec<Effect> {
     let limit = if is_longer { "longest" } else { "shortest" };
     let toast = || Effect::Toast(Level::Info, format!("This is the {limit} period"));
     vec![next.map_or_else(toast, Effect::SetRange)]
-}
-
-fn open_ssh(context: &Context, droplet: Option<DropletId>) -> Effect {
-    let explain = |text: &str| Effect::Toast(Level::Info, text.to_owned());
-    match droplet.and_then(|id| context.cluster.observation.as_ref()?.droplet(id)) {
-        _ if context.state.demo => explain("The demo's droplets have no SSH server"),
-        None => explain("Select a droplet first"),
-        Some(droplet) => Task::Ssh(Box::new(droplet.clone())).into(),
-    }
 }

@@ -9,7 +9,7 @@ use unicode_width::UnicodeWidthStr;
 use super::filter::draw_input;
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::tui::view::{Context, Effect, Hint, Target, View};
-use crate::tui::widgets::{RowSelection, boxed_panel, indented, overlay_area};
+use crate::tui::widgets::{RowSelection, boxed_panel, indented, overlay_area, scrolled_text};
 
 type Check = Box<dyn Fn(&Context) -> bool>;
 
@@ -183,7 +183,9 @@ impl View for List {
         }
         if matches.is_empty() {
             let error = self.typed.as_ref().err().and_then(Option::as_deref);
-            frame.render_widget(Line::styled(error.unwrap_or("No match"), theme.label), indented(body));
+            let lines: Vec<Line> =
+                error.unwrap_or("No match").lines().map(|it| Line::styled(it, theme.label)).collect();
+            scrolled_text(frame, indented(body), &lines, &mut 0);
         }
     }
 }

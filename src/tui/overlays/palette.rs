@@ -5,7 +5,7 @@ use super::{Confirm, List, ListEntry, Question};
 use crate::config::keymap::{Binding, KeyContext};
 use crate::control::scaling::{Change, Selection};
 use crate::model::cluster::{elapsed, format_duration, plural};
-use crate::tui::command::{self, Request};
+use crate::tui::command::{CommandError, Request, open_ssh};
 use crate::tui::tab::Tab;
 use crate::tui::view::{Context, Effect, LogScope, Settings};
 
@@ -49,7 +49,11 @@ fn typed_entry(line: &str, context: &Context) -> Result<ListEntry, Option<String
             vec![Effect::Unpause, Effect::Show(Box::new(Confirm::new(question.clone())))]
         })
     };
-    Ok(match command::parse(line, context).ok_or(None)?? {
+    let request = (context.parse_command)(line, context).map_err(|error| match error {
+        CommandError::Unknown => None,
+        CommandError::Unusable(text) | CommandError::Refused(text) => Some(text),
+    });
+    Ok(match request? {
         Request::Press(action) => {
             let binding = keymap.bindings().iter().find(|it| it.action == action).filter(|it| it.name != line.trim());
             let binding = binding.ok_or(None)?;
@@ -59,9 +63,16 @@ fn typed_entry(line: &str, context: &Context) -> Result<ListEntry, Option<String
                 home().into_iter().chain([Effect::Press(action)]).collect()
             })
         }
-        Request::Logs(id) => {
-            let scope = LogScope { droplet: Some(id), ..LogScope::default() };
-            ListEntry::new("Show its logs", "", move || vec![Effect::ShowLogs(scope)])
+        Request::Logs { droplet, filter } => {
+            let scope = LogScope { droplet, ..LogScope::default() };
+            ListEntry::new(if droplet.is_some() { "Show its logs" } else { "Show the logs" }, "", move || {
+                [Effect::ShowLogs(scope)].into_iter().chain(filter.clone().map(Effect::SetFilter)).collect()
+            })
+        }
+        Request::Ssh(id) => {
+            let (droplet, is_demo) = (context.member(id).ok_or(None)?.droplet.clone(), context.state.demo);
+            let label = format!("Open an SSH session to {}", droplet.name);
+            ListEntry::new(label, "", move || vec![open_ssh(Some(&droplet), is_demo)])
         }
         Request::Scale(count) => ask(format!("Scale to {}", plural(count, "droplet")), Question::Scale(count)),
         Request::Operate(change) => ask(describe(&change, context), Question::Operate(change)),

@@ -1,5 +1,6 @@
 //! The commands of the shell in the palette, and in advice.
 
+use dropscale::cloud::RebootMethod;
 use dropscale::cluster::{Membership, Pause, TemporaryLimits};
 use dropscale::control::scaling::Change;
 use dropscale::findings::{Finding, FindingKind};
@@ -23,6 +24,9 @@ fn a_command_with_arguments_asks_before_it_changes_anything() {
         ("down web001", Change::Down(Selection::Droplets(vec![clone(1)]))),
         ("detach 1002", Change::Detach(clone(2))),
         ("limits --max 12 --min 3 --until 2h", Change::Limit(Some(TemporaryLimits { at, until, min: 3, max: 12 }))),
+        ("limits --max=12 --min=3 --until=2h", Change::Limit(Some(TemporaryLimits { at, until, min: 3, max: 12 }))),
+        ("reboot --power-cycle web001", Change::Reboot(clone(1), RebootMethod::PowerCycle)),
+        ("pause 2 hours", Change::Pause(Some(Pause { until }))),
         // 0 leaves the minimum to the configuration and its schedule.
         ("limits --max 12 --until 2h", Change::Limit(Some(TemporaryLimits { at, until, min: 0, max: 12 }))),
     ];
@@ -51,11 +55,26 @@ fn wrong_arguments_are_explained_and_choose_nothing() {
     let cases = [
         ("scale 10", "The maximum is 9 droplets"),
         ("scale -4", "The minimum is"),
-        ("scale many", "\"many\" is not a number of droplets"),
+        ("scale many", "invalid value 'many'"),
         ("down web00", "There is no droplet \"web00\""),
         ("deploy web-snapshoot", "There is no snapshot"),
-        ("limits --max 5", "For example: limits"),
-        ("pause 99d", "within the next 30 days"),
+        ("limits --max 5", "--until <TIME>"),
+        ("pause 99d", "invalid value '99d'"),
+        ("deploy --renw", "a similar argument exists: '--renew'"),
+        ("deploy --help", "--retire-base"),
+        ("rollback --extra", "There is no release to take back"),
+        ("up --yes", "The interface always asks first. Leave out --yes"),
+        ("pause 2h -y", "The interface always asks first"),
+        ("reboot web001 --interrupt-jobs", "Leave out --interrupt-jobs"),
+        ("scale 5 --dry-run", "--dry-run is a global option"),
+        ("--cluster other down web001", "--cluster is a global option"),
+        ("doctor --fix", "`dropscale doctor` only works in a shell"),
+        ("run -- uname", "`dropscale run` only works in a shell"),
+        ("deploy --size s-2vcpu-4gb", "`deploy --size` only works in a shell"),
+        ("logs --since 2h", "`logs --since` only works in a shell"),
+        ("top web001", "`top NAME` only works in a shell"),
+        ("logs --on web001,web002", "one droplet or all"),
+        ("grow 3", "No match"),
     ];
     for (line, error) in cases {
         let mut screen = typed(Fixture::new(4), line);
@@ -78,12 +97,37 @@ fn the_names_of_commands_lead_to_their_pages() {
         ("resume", "is not paused"),
         ("chart", "Overview › Chart"),
         ("logs web002", "Logs of web002"),
+        ("logs -f --on=web002", "Logs of web002"),
+        ("logs --grep timeout", "timeout"),
     ];
     for (line, text) in cases {
         let mut screen = typed(Fixture::new(4), line);
         let reads_live = matches!(screen.press(KeyCode::Enter)[..], [Task::ReadLive(Some(_))]);
         assert_eq!(reads_live, line == "top");
         screen.expect(text);
+    }
+}
+
+#[test]
+fn renewing_needs_no_snapshot_name() {
+    let mut screen = typed(Fixture::new(4), "deploy --renew");
+    screen.press(KeyCode::Enter);
+    screen.expect("Renew the clones of cluster");
+    assert_eq!(screen.keys("y").len(), 1);
+}
+
+#[test]
+fn ssh_takes_a_name() {
+    let tasks = typed(Fixture::new(4), "ssh web001").press(KeyCode::Enter);
+    assert!(matches!(&tasks[..], [Task::Ssh(droplet)] if droplet.id == clone(1)), "{tasks:?}");
+}
+
+#[test]
+fn the_help_of_a_command_leaves_out_what_is_refused() {
+    let screen = typed(Fixture::new(4), "deploy -h");
+    screen.expect("--renew");
+    for flag in ["--yes", "--size", "--dry-run"] {
+        screen.expect_absent(flag);
     }
 }
 
