@@ -28,6 +28,7 @@ impl App {
         }
         let context = self.context();
         let (cluster, count) = (context.settings.cluster, context.state.clusters.len());
+        let is_only_cluster = count == 1 && cluster == 0;
         let page = &self.pages[self.pages.len() - 1];
         match action {
             KeyAction::Operate(key) => {
@@ -45,6 +46,10 @@ impl App {
             KeyAction::Back => self.way_back().map(|(_, effects)| effects).unwrap_or_default(),
             KeyAction::Account if self.tab() == Tab::Clusters => vec![Effect::OpenTab(Tab::Account)],
             KeyAction::Account => self.toggle_account(),
+            KeyAction::NextCluster | KeyAction::PreviousCluster if is_only_cluster => {
+                self.next_tab(action == KeyAction::NextCluster);
+                Vec::new()
+            }
             KeyAction::Page("clusters") | KeyAction::NextCluster | KeyAction::PreviousCluster if count == 0 => {
                 vec![Effect::Toast(Level::Info, "No cluster is configured".to_owned())]
             }

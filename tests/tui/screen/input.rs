@@ -93,6 +93,17 @@ fn columns_are_hidden_and_shown() {
 }
 
 #[test]
+fn with_one_cluster_tab_moves_through_the_tabs() {
+    for (code, key) in [(KeyCode::Tab, ">"), (KeyCode::BackTab, "<")] {
+        let [mut screen, mut expected] = [(); 2].map(|()| Screen::new(Fixture::new(3)));
+        for _ in 0..6 {
+            assert_eq!(screen.press(code), expected.keys(key));
+            assert_eq!(screen.text(), expected.text());
+        }
+    }
+}
+
+#[test]
 fn clusters_are_switched_and_the_worker_is_notified() {
     let mut screen = Screen::with(two_clusters(), fixtures::options(), (120, 36));
     let is_focus = |tasks: &[Task], index| tasks.contains(&Task::Send(Command::Focus { cluster: index }));
