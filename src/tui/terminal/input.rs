@@ -11,7 +11,12 @@ use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
 const ESCAPE: u8 = 0x1b;
 
 /// How long the rest of a sequence may take. A network can divide it.
-pub const SEQUENCE_TIMEOUT: Duration = Duration::from_millis(30);
+const SEQUENCE_TIMEOUT: Duration = Duration::from_millis(30);
+
+/// How much longer [`CSI`] waits for the rest of a mouse report. As a key it is rare, so the delay hardly shows.
+const MOUSE_TIMEOUT: Duration = Duration::from_millis(500);
+
+const CSI: &[u8] = b"\x1b[";
 
 /// Keys that some terminals send in another form.
 const OTHER_FORMS: [(&[u8], KeyCode); 3] =
@@ -21,11 +26,49 @@ const OTHER_FORMS: [(&[u8], KeyCode); 3] =
 #[derive(Debug, Default)]
 pub struct InputParser {
     pending: Vec<u8>,
+    /// Whether the pending bytes are a key unless the rest of a mouse report follows.
+    is_overdue: bool,
+    /// The bytes that were taken for a key because nothing followed in time.
+    timed_out: Vec<u8>,
+    /// Whether the start of the pending mouse report was taken for a key. That may have closed what was clicked.
+    is_spoiled: bool,
 }
 
 impl InputParser {
+    /// Returns how long to wait for input, if the lack of it has a meaning.
+    pub fn timeout(&self) -> Option<Duration> {
+        self.is_ambiguous().then_some(if self.is_overdue { MOUSE_TIMEOUT } else { SEQUENCE_TIMEOUT })
+    }
+
+    /// Returns the events that one read completes. A read without bytes has timed out.
+    pub fn parse(&mut self, bytes: &[u8]) -> Vec<Event> {
+        if bytes.is_empty() {
+            return self.time_out().into_iter().collect();
+        }
+        let is_key = mem::take(&mut self.is_overdue) && !continues_mouse_report(&self.pending, bytes);
+        let mut events: Vec<Event> = is_key.then(|| self.flush()).flatten().into_iter().collect();
+        let start = mem::take(&mut self.timed_out);
+        if continues_mouse_report(&start, bytes) {
+            (self.pending, self.is_spoiled) = (start, true);
+        }
+        for byte in bytes {
+            events.extend(self.push(*byte).filter(|_| !self.is_spoiled));
+            self.is_spoiled &= !self.pending.is_empty();
+        }
+        events
+    }
+
+    fn time_out(&mut self) -> Option<Event> {
+        self.is_overdue = self.pending == CSI && !self.is_overdue;
+        if self.is_overdue || !self.is_ambiguous() {
+            return None;
+        }
+        self.timed_out.clone_from(&self.pending);
+        self.flush()
+    }
+
     /// Returns the event that this byte completes. Unknown sequences are dropped.
-    pub fn push(&mut self, byte: u8) -> Option<Event> {
+    fn push(&mut self, byte: u8) -> Option<Event> {
         if byte == ESCAPE && self.is_ambiguous() {
             return self.flush().inspect(|_| self.pending.push(ESCAPE));
         }
@@ -43,18 +86,24 @@ impl InputParser {
     }
 
     /// Returns true if the last bytes are either a key or the start of a sequence.
-    pub fn is_ambiguous(&self) -> bool {
+    fn is_ambiguous(&self) -> bool {
         matches!(self.pending[..], [ESCAPE] | [ESCAPE, b'[' | b'O'])
     }
 
     /// Takes ambiguous bytes for a key, because nothing has followed.
-    pub fn flush(&mut self) -> Option<Event> {
+    fn flush(&mut self) -> Option<Event> {
         let key = match self.is_ambiguous().then(|| mem::take(&mut self.pending))?[..] {
             [_, letter] => KeyEvent::new(KeyCode::Char(letter.into()), KeyModifiers::ALT),
             _ => KeyCode::Esc.into(),
         };
         Some(Event::Key(key))
     }
+}
+
+/// Recognises the SGR form and the older one. Nobody types that much of either within one read.
+fn continues_mouse_report(start: &[u8], rest: &[u8]) -> bool {
+    let report = [start, rest].concat();
+    !start.is_empty() && matches!(report.strip_prefix(CSI), Some([b'<', b'0'..=b'9', ..] | [b'M', _, _, _, ..]))
 }
 
 #[cfg(test)]
@@ -80,9 +129,12 @@ mod tests {
     ];
 
     fn parse(text: &str) -> Vec<String> {
+        parse_reads(&[text, "", ""])
+    }
+
+    fn parse_reads(reads: &[&str]) -> Vec<String> {
         let mut parser = InputParser::default();
-        let mut events: Vec<Event> = text.bytes().filter_map(|byte| parser.push(byte)).collect();
-        events.extend(parser.flush());
+        let events: Vec<Event> = reads.iter().flat_map(|text| parser.parse(text.as_bytes())).collect();
         let name = |event: &Event| event.as_key_event().map_or(format!("{event:?}"), |key| Key::from(&key).to_string());
         events.iter().map(name).collect()
     }
@@ -97,6 +149,26 @@ mod tests {
     #[test]
     fn pasted_text_and_unknown_sequences_are_no_keys() {
         assert_eq!(parse("\x1b[200~u\x1b\x1by\x1b[201~\x1b[99~q"), [r#"Paste("u\u{1b}\u{1b}y")"#, "q"]);
+    }
+
+    #[test]
+    fn the_rest_of_a_divided_mouse_report_presses_no_keys() {
+        for report in ["\x1b[<0;12;7M", "\x1b[M uy"] {
+            let click = parse(&format!("{report}q"));
+            assert!(click[0].starts_with("Mouse"), "{click:?}");
+            assert_eq!(parse_reads(&[&report[..1], "", "", &report[1..], "q"]), ["esc", "q"]);
+            assert_eq!(parse_reads(&[&report[..2], "", "", "", &report[2..], "q"]), ["alt-[", "q"]);
+            for (start, rest) in (2..report.len()).map(|place| report.split_at(place)) {
+                assert_eq!(parse_reads(&[start, "", rest, "q"]), click, "{start:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn typed_keys_are_not_taken_for_a_mouse_report() {
+        assert_eq!(parse_reads(&["\x1b", "", "[", "<", "0"]), ["esc", "[", "<", "0"]);
+        assert_eq!(parse_reads(&["\x1b[", "", "A"]), ["alt-[", "A"]);
+        assert_eq!(parse_reads(&["\x1b[", "", "<"]), ["alt-[", "<"]);
     }
 
     fn any_key() -> impl Strategy<Value = (&'static str, &'static str)> {

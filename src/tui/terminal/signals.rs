@@ -13,7 +13,7 @@ use tokio::signal::unix::{Signal as Stream, SignalKind, signal};
 use tokio::sync::mpsc::Sender;
 
 use super::Tty;
-use super::input::{InputParser, SEQUENCE_TIMEOUT};
+use super::input::InputParser;
 use super::tty::INPUT_POLL;
 
 /// How long the main thread may take to end the process.
@@ -93,10 +93,8 @@ pub fn watch_hangup(tty: Arc<Tty>, control: Sender<Control>) -> io::Result<()> {
 pub fn read_input(tty: Arc<Tty>, input: Sender<Event>, control: Sender<Control>) -> io::Result<()> {
     thread::Builder::new().name("input".to_owned()).spawn(move || {
         let mut parser = InputParser::default();
-        while let Ok(bytes) = Tty::read(if parser.is_ambiguous() { SEQUENCE_TIMEOUT } else { INPUT_POLL }) {
-            let last = if bytes.is_empty() { parser.flush() } else { None };
-            let mut events = bytes.into_iter().filter_map(|byte| parser.push(byte)).chain(last);
-            if events.any(|event| input.blocking_send(event).is_err()) {
+        while let Ok(bytes) = Tty::read(parser.timeout().unwrap_or(INPUT_POLL)) {
+            if parser.parse(&bytes).into_iter().any(|event| input.blocking_send(event).is_err()) {
                 return;
             }
             tty.wait_for_input();

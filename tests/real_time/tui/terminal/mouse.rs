@@ -223,3 +223,23 @@ fn the_wheel_scrolls_what_is_in_front() {
     pty.keys("\x1b");
     pty.wait_for("the help to close", |pty| !pty.text().contains("This page"));
 }
+
+#[test]
+fn the_rest_of_a_report_that_arrives_late_presses_no_keys() {
+    let (mut pty, _journal) = start((120, 36));
+    // As keys, the rest would change the tab. The click itself would quit.
+    let click = pty.click_on("q quit");
+    for (start, rest) in [click.split_at(1), click.split_at(2)] {
+        pty.keys("?");
+        pty.expect("This page");
+        pty.keys(start);
+        pty.wait_for("the start to count as escape", |pty| !pty.text().contains("This page"));
+        pty.keys(rest);
+        pty.repaint();
+        pty.keys("u");
+        pty.expect("[ Cancel ]");
+        pty.keys("n");
+        pty.wait_for("the confirmation to close", |pty| !pty.text().contains("[ Cancel ]"));
+        pty.expect("NAME");
+    }
+}
