@@ -45,7 +45,7 @@ pub fn events() -> Vec<Example> {
         EventKind::Scaled(record),
         EventKind::ServingChanged { from: 5, to: 4 },
         EventKind::Finding { level: Level::Warning, droplet, text: s("web002 fails `clone.check`") },
-        EventKind::FindingResolved { droplet, text: s("web002 fails `clone.check`") },
+        EventKind::FindingResolved { droplet, text: s("web002 is healthy again") },
         EventKind::ClockOff(WrongClock::check(Some(SignedDuration::from_mins(5))).unwrap()),
         EventKind::FewRequestsLeft(Usage { hour_left: 400, ..Usage::default() }),
     ];

@@ -8,8 +8,9 @@ use std::time::Duration;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Evaluation, EventKind};
+use crate::control::next::Situation;
 use crate::io::cloud::{Usage, WrongClock};
-use crate::model::cluster::{DropletId, Observation, Problem, elapsed, short_list};
+use crate::model::cluster::{ClusterSpec, DropletId, Observation, Problem, elapsed, short_list};
 use crate::model::findings::{Finding, FindingGroup, FindingKey, FindingKind, GONE, Level, group_findings};
 use crate::model::policy::{Decision, Refusal, ScalingAction};
 
@@ -40,10 +41,10 @@ impl Changes {
     }
 
     /// Returns what has changed since the last evaluation.
-    pub fn find(&mut self, evaluation: &Evaluation, is_autoscaling: bool) -> Vec<EventKind> {
+    pub fn find(&mut self, evaluation: &Evaluation, spec: &ClusterSpec, is_autoscaling: bool) -> Vec<EventKind> {
         let mut events = self.compare_droplets(&evaluation.observation);
         let findings = self.without_single_failures(&evaluation.findings, evaluation.observation.at);
-        events.extend(self.compare_findings(&findings, &evaluation.observation));
+        events.extend(self.compare_findings(&findings, evaluation.situation(spec)));
         if let Some(recommendation) = self.compare_decision(&evaluation.decision, is_autoscaling) {
             let mut refusals = evaluation.decision.blocked_by.iter();
             let leavers = refusals.find_map(|refusal| refusal.describe_leavers(&evaluation.observation));
@@ -54,8 +55,8 @@ impl Changes {
     }
 
     /// Returns what has changed in a group that is only watched.
-    pub fn find_watched(&mut self, observation: &Observation, findings: &[Finding]) -> Vec<EventKind> {
-        [self.compare_droplets(observation), self.compare_findings(findings, observation)].concat()
+    pub fn find_watched(&mut self, situation: Situation<'_>, findings: &[Finding]) -> Vec<EventKind> {
+        [self.compare_droplets(situation.observation), self.compare_findings(findings, situation)].concat()
     }
 
     /// Finds droplets that were added or removed by others.
@@ -93,7 +94,8 @@ impl Changes {
     }
 
     /// Finds new and resolved problems. The same problem on many droplets is one event.
-    fn compare_findings(&mut self, findings: &[Finding], observation: &Observation) -> Vec<EventKind> {
+    fn compare_findings(&mut self, findings: &[Finding], situation: Situation<'_>) -> Vec<EventKind> {
+        let Situation { observation, spec, policy } = situation;
         let keys = |findings: &[Finding]| findings.iter().map(Finding::key).collect::<HashSet<FindingKey>>();
         let before = mem::replace(&mut self.findings, findings.to_vec());
         let (known, current) = (keys(&before), keys(findings));
@@ -103,13 +105,12 @@ impl Changes {
             group_findings(findings.iter().filter(|it| !(known.contains(&it.key()) || (is_own && is_release(it)))));
         let (mut resolved, mut gone) = (Vec::new(), Vec::new());
         for finding in before.iter().filter(|it| it.level() >= Level::Warning && !current.contains(&it.key())) {
-            match finding.droplet.map(|id| observation.member(id)) {
-                Some(None) => gone.push(finding),
-                // A droplet that leaves is no longer checked.
-                Some(Some(member)) if member.is_draining() && !finding.kind.is_of_removal() => {
-                    self.findings.push(finding.clone());
-                }
-                _ => resolved.push(finding),
+            if finding.droplet.is_some_and(|id| observation.member(id).is_none()) {
+                gone.push(finding);
+            } else if finding.has_ended(observation, spec, policy) {
+                resolved.push(finding);
+            } else if !findings.iter().any(|other| other.continues(finding)) {
+                self.findings.push(finding.clone());
             }
         }
         let (resolved, gone) = (group_findings(resolved), group_findings(gone));
@@ -119,8 +120,9 @@ impl Changes {
             droplet: droplet(group),
             text: group.text(),
         });
-        let resolved =
-            resolved.iter().map(|group| EventKind::FindingResolved { droplet: droplet(group), text: group.what() });
+        let resolved = resolved
+            .iter()
+            .map(|group| EventKind::FindingResolved { droplet: droplet(group), text: group.describe_end() });
         let gone = gone.iter().map(|group| EventKind::Finding {
             level: Level::Info,
             droplet: droplet(group),
@@ -165,7 +167,10 @@ mod tests {
 
     use super::*;
     use crate::control::scaling::tests::{policy, spec};
-    use crate::model::cluster::{Droplet, DropletStatus, Member, Nonce, OperationTag, Role};
+    use crate::model::cluster::{
+        Droplet, DropletStatus, Health, LoadBalancer, Lock, Member, Membership, Nonce, OperationTag, REBOOTING_TAG,
+        Role,
+    };
     use crate::model::findings::findings;
 
     fn droplet(id: u64) -> Droplet {
@@ -182,7 +187,10 @@ mod tests {
     }
 
     fn compare(changes: &mut Changes, observation: &Observation) -> Vec<EventKind> {
-        changes.compare_findings(&findings(observation, &spec(), &policy()), observation)
+        changes.compare_findings(
+            &findings(observation, &spec(), &policy()),
+            Situation { observation, spec: &spec(), policy: &policy() },
+        )
     }
 
     #[test]
@@ -191,7 +199,7 @@ mod tests {
         seen.members[1].droplet.status = DropletStatus::Off;
         compare(&mut changes, &seen);
         seen.members[1].droplet.tags.push(OperationTag { at: seen.at, nonce: Nonce::new(1) }.draining());
-        seen.locks.push(crate::model::cluster::Lock::new(seen.at, Nonce::new(1)));
+        seen.locks.push(Lock::new(seen.at, Nonce::new(1)));
         assert_eq!(compare(&mut changes, &seen), []);
         seen.members.pop();
         let texts = texts(&compare(&mut changes, &seen));
@@ -227,7 +235,58 @@ mod tests {
         assert!(off.len() == 1 && off[0].text().starts_with("3 droplets"), "{off:?}");
         assert_eq!(compare(DropletStatus::Off), []);
         let resolved = compare(DropletStatus::Active);
-        assert!(resolved.len() == 1 && resolved[0].text().starts_with("Resolved: 3 droplets"), "{resolved:?}");
+        assert!(resolved.len() == 1 && resolved[0].text().ends_with("web003) are on again"), "{resolved:?}");
+    }
+
+    /// Three healthy droplets that have run for a day.
+    fn healthy() -> Observation {
+        let mut seen = observation(1..=3, DropletStatus::Active);
+        seen.at = seen.members[0].droplet.created_at + SignedDuration::from_hours(24);
+        seen.load_balancer = Some(LoadBalancer::example(Membership::ById));
+        seen.members.iter_mut().for_each(|member| member.health = Health::Healthy);
+        seen
+    }
+
+    #[test]
+    fn a_rebooted_droplet_is_healthy_again_when_it_passes_the_check() {
+        let (mut changes, mut seen) = (Changes::default(), healthy());
+        seen.members[1].health = Health::Unhealthy;
+        assert_eq!(compare(&mut changes, &seen).len(), 1);
+        seen.locks.push(Lock::new(seen.at, Nonce::new(1)));
+        seen.members[1].droplet.tags.push(REBOOTING_TAG.to_owned());
+        assert_eq!(compare(&mut changes, &seen), []);
+        seen.members[1].droplet.tags.pop();
+        for health in [Health::Unknown, Health::Unhealthy] {
+            seen.members[1].health = health;
+            assert_eq!(compare(&mut changes, &seen), [], "it neither ends nor starts again");
+        }
+        seen.members[1].health = Health::Healthy;
+        let text = "web002 is healthy again".to_owned();
+        assert_eq!(compare(&mut changes, &seen), [EventKind::FindingResolved { droplet: Some(DropletId(2)), text }]);
+    }
+
+    #[test]
+    fn a_problem_does_not_end_because_a_worse_one_hides_it() {
+        let (mut changes, mut seen) = (Changes::default(), healthy());
+        seen.members[1].attached = false;
+        compare(&mut changes, &seen);
+        seen.members[1].droplet.status = DropletStatus::Off;
+        let off = compare(&mut changes, &seen);
+        assert!(matches!(off[..], [EventKind::Finding { .. }]), "{off:?}");
+        assert_eq!(
+            texts(&compare(&mut changes, &healthy())),
+            ["web002 is on again", "web002 is behind the load balancer again"]
+        );
+    }
+
+    #[test]
+    fn an_interrupted_operation_has_not_ended_when_its_recovery_starts() {
+        let (mut changes, mut seen) = (Changes::default(), healthy());
+        seen.members[1].droplet.tags.push(OperationTag { at: seen.at, nonce: Nonce::new(1) }.pending());
+        assert_eq!(compare(&mut changes, &seen).len(), 1);
+        seen.locks.push(Lock::new(seen.at, Nonce::new(2)));
+        assert_eq!(compare(&mut changes, &seen), []);
+        assert_eq!(texts(&compare(&mut changes, &healthy())), ["the interrupted operation on web002 has ended"]);
     }
 
     #[test]

@@ -321,7 +321,7 @@ impl<'a> ClusterTask<'a> {
             decision.count
         );
         let is_autoscaling = self.state.auto && self.shared.refusal.is_none();
-        let mut events = self.changes.find(evaluation, is_autoscaling);
+        let mut events = self.changes.find(evaluation, &self.state.spec, is_autoscaling);
         events.extend(self.changes.check_clock(self.shared.cloud.clock().offset()));
         events.extend(self.changes.check_requests(self.shared.cloud.usage()));
         let error = self.shared.journal_writer.as_ref().and_then(|writer| writer.take_error());

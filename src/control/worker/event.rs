@@ -12,7 +12,7 @@ use super::{ClusterState, ConnectionState};
 use crate::control::scaling::{OperationKind, Outcome};
 use crate::io::cloud::{CloudError, Usage, WrongClock};
 use crate::model::cluster::{DropletId, Sample, ScalingRecord, elapsed, format_duration, plural};
-use crate::model::findings::{Finding, Level, RESOLVED};
+use crate::model::findings::{Finding, Level};
 use crate::model::policy::{Decision, Refusal};
 use crate::util::sort::Sort;
 use crate::util::text::clean;
@@ -115,6 +115,7 @@ pub enum EventKind {
     FindingResolved {
         /// The droplet, if it was only about one.
         droplet: Option<DropletId>,
+        /// What is true now.
         text: String,
     },
     ClockOff(WrongClock),
@@ -249,8 +250,7 @@ impl EventKind {
             Self::ConfigurationProblem(problem) => problem.clone(),
             Self::Scaled(entry) => entry.to_string(),
             Self::ServingChanged { from, to } => format!("{from} → {to} droplets serving"),
-            Self::Finding { text, .. } => text.clone(),
-            Self::FindingResolved { text, .. } => format!("{RESOLVED}: {text}"),
+            Self::Finding { text, .. } | Self::FindingResolved { text, .. } => text.clone(),
             Self::ClockOff(clock) => {
                 format!("The local clock is {clock} the server's. dropscale uses the server's time")
             }

@@ -156,11 +156,6 @@ pub enum FindingKind {
 }
 
 impl FindingKind {
-    /// Returns true if it is about the removal of its droplet.
-    pub(crate) fn is_of_removal(&self) -> bool {
-        matches!(self, Self::NotDrained(_) | Self::PartlyRemoved)
-    }
-
     /// Returns true if its solution is to put the droplet back into service. For a rejected version, it has no command.
     pub(crate) fn is_out_of_service(&self) -> bool {
         matches!(self, Self::Off | Self::Detached | Self::TakenOut | Self::Untagged { .. })

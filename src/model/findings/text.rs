@@ -110,12 +110,15 @@ impl FindingGroup<'_> {
         }
     }
 
-    fn what_of_droplets(&self) -> String {
-        let first = self.0[0];
-        let who = match self.0.len() {
-            1 => first.name.clone(),
+    pub(super) fn who(&self) -> String {
+        match self.0.len() {
+            1 => self.0[0].name.clone(),
             count => format!("{count} droplets ({})", short_list(&self.0, |finding| finding.name.clone())),
-        };
+        }
+    }
+
+    fn what_of_droplets(&self) -> String {
+        let (first, who) = (self.0[0], self.who());
         let (is, was, cost) = (self.number("is", "are"), self.number("was", "were"), self.cost());
         match &first.kind {
             FindingKind::DiskFull { percent } if self.0.len() == 1 => {
@@ -320,7 +323,7 @@ impl FindingGroup<'_> {
         }
     }
 
-    fn number(&self, one: &'static str, many: &'static str) -> &'static str {
+    pub(super) fn number(&self, one: &'static str, many: &'static str) -> &'static str {
         if self.0.len() == 1 { one } else { many }
     }
 

@@ -20,6 +20,7 @@ use super::changes::Changes;
 use super::detail_schedule::DetailSchedule;
 use super::{AppState, ClusterState, Command, ConnectionState, DropletDetail, EventKind, Outage, PastMetrics, event};
 use crate::control::backtest::savings::{NoEstimate, Savings};
+use crate::control::next::Situation;
 use crate::control::observe::{Allowance, Gap, MetricResponses, WatchedMetrics, listing_requests};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{DropletId, Group, GroupId, PoolEvent, Resources, Timing};
@@ -252,7 +253,8 @@ impl AccountTask {
                 let memory = self.memories.entry(index).or_default();
                 cluster.history =
                     Arc::new(PastMetrics::new(&self.metrics.samples(&observation, &memory.pool_history), self.range));
-                for kind in memory.changes.find_watched(&observation, &findings) {
+                let situation = Situation { observation: &observation, spec: &cluster.spec, policy: &cluster.policy };
+                for kind in memory.changes.find_watched(situation, &findings) {
                     event::record(cluster, observation.at, kind);
                 }
             }

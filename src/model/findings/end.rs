@@ -1,0 +1,87 @@
+//! The end of a problem. A finding also disappears while nothing checks it, such as during a reboot, so its end needs evidence.
+
+use super::{Finding, FindingGroup, FindingKind, RESOLVED, ReleaseFinding, release};
+use crate::model::cluster::{ClusterSpec, Health, Member, Metric, Observation, elapsed};
+use crate::model::policy::Policy;
+
+impl Finding {
+    /// Returns true if the cluster shows that a problem which is no longer found has really ended.
+    pub(crate) fn has_ended(&self, observation: &Observation, spec: &ClusterSpec, policy: &Policy) -> bool {
+        if let Some(id) = self.droplet {
+            return observation.member(id).is_none_or(|member| self.has_ended_on(member, observation, spec));
+        }
+        match &self.kind {
+            FindingKind::MassFailure(_) => observation.members.iter().any(is_healthy),
+            FindingKind::ServerErrors { .. } => policy.warn_errors.is_none_or(|percent| {
+                let last = observation.recent_responses(&spec.timing).and_then(<[_]>::last);
+                last.is_some_and(|step| step.error_share() * 100.0 <= percent)
+            }),
+            FindingKind::NobodyScales { .. } => observation.scaled_by().is_some(),
+            FindingKind::Release(ReleaseFinding::BaseServesRejected { .. }) => {
+                release::check_base(observation, spec).is_none()
+            }
+            FindingKind::Release(ReleaseFinding::NotServed { .. } | ReleaseFinding::ClonesFail { .. }) => {
+                observation.releasing.is_none()
+            }
+            _ => true,
+        }
+    }
+
+    /// Returns true if it is an earlier problem under another name, which must not end twice.
+    pub(crate) fn continues(&self, earlier: &Self) -> bool {
+        let is_detached = |it: &Self| matches!(it.kind, FindingKind::Detached | FindingKind::DetachedTogether);
+        self.droplet == earlier.droplet && is_detached(self) && is_detached(earlier)
+    }
+
+    fn has_ended_on(&self, member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
+        match &self.kind {
+            FindingKind::NotDrained(_) => true,
+            _ if member.is_unfinished() || member.is_rolling() => false,
+            FindingKind::Unhealthy | FindingKind::FailsCheck => is_healthy(member),
+            FindingKind::Off | FindingKind::NeverActive => member.is_active(),
+            FindingKind::Detached | FindingKind::DetachedTogether | FindingKind::Untagged { .. } => member.attached,
+            FindingKind::DiskFull { .. } => member.readings.contains_key(&Metric::Disk),
+            FindingKind::NoMetrics { .. } => {
+                member.last_sample.is_some_and(|at| elapsed(at, observation.at) <= spec.timing.metrics_silent)
+            }
+            FindingKind::Outdated => observation.releasing.is_none(),
+            _ => true,
+        }
+    }
+}
+
+fn is_healthy(member: &Member) -> bool {
+    member.is_in_rotation() && member.health == Health::Healthy
+}
+
+impl FindingGroup<'_> {
+    /// Says what is true now that the problem has ended.
+    pub(crate) fn describe_end(&self) -> String {
+        let (who, is, has) = (self.who(), self.number("is", "are"), self.number("has", "have"));
+        match &self.0[0].kind {
+            FindingKind::Unhealthy | FindingKind::FailsCheck => format!("{who} {is} healthy again"),
+            FindingKind::Off => format!("{who} {is} on again"),
+            FindingKind::NeverActive => format!("{who} {is} active now"),
+            FindingKind::Detached | FindingKind::DetachedTogether => {
+                format!("{who} {is} behind the load balancer again")
+            }
+            FindingKind::Untagged { .. } => format!("{who} {has} the cluster's tag again"),
+            FindingKind::DiskFull { .. } => format!("{who} {has} enough disk space again"),
+            FindingKind::NoMetrics { .. } => format!("{who} {is} sending metrics now"),
+            FindingKind::Outdated => format!("{who} {} the version in use now", self.number("runs", "run")),
+            FindingKind::LeftOut | FindingKind::PartlyCreated | FindingKind::PartlyRemoved => {
+                format!("the interrupted operation on {who} has ended")
+            }
+            FindingKind::NotDrained(_) => format!("the removal of {who} is no longer stuck"),
+            FindingKind::MassFailure(_) => "droplets pass the health check again".to_owned(),
+            FindingKind::ServerErrors { .. } => "server errors are rare again".to_owned(),
+            FindingKind::TooManyDroplets { .. } => "the cluster is within its maximum again".to_owned(),
+            FindingKind::NobodyScales { .. } => "a machine scales this cluster again".to_owned(),
+            FindingKind::Release(ReleaseFinding::Blocked(_)) => "the release is no longer blocked".to_owned(),
+            FindingKind::Release(ReleaseFinding::BaseServesRejected { base, version, .. }) => {
+                format!("{base} no longer serves {version}")
+            }
+            _ => format!("{RESOLVED}: {}", self.what()),
+        }
+    }
+}
