@@ -66,7 +66,7 @@ fn after_the_service_is_killed_the_interface_names_the_program_and_shows_the_las
     let mut service = fleet.spawn(&["auto", "--watch", "--every", "1s"]);
     service.expect("web002: convert 95% CPU");
     assert!(!remove_as_failed(&fleet, "web002").contains("out of memory"));
-    service.expect("web002 left the cluster");
+    service.expect("web002 was removed by another dropscale");
     drop(service);
     let mut pty = fleet.in_terminal(&["--read-only"]);
     pty.expect("web001");

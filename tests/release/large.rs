@@ -8,6 +8,7 @@ use dropscale::cloud::Cloud;
 use dropscale::cluster::{Metric, Nonce, Timing};
 use dropscale::control::scaling::{Change, Operation};
 use dropscale::control::worker::{AppState, ClusterSetup, Command, Handle, Setup, start};
+use dropscale::findings::Level;
 use dropscale::simulator::{Flaw, Scenario, SharedWorld, World};
 use dropscale::tui::fixtures;
 use dropscale::tui::task::Task;
@@ -40,6 +41,23 @@ async fn a_release_from_the_interface_has_one_start_and_one_end() {
     let story: Vec<String> =
         handle.state.borrow().clusters[0].events.iter().map(dropscale::worker::Event::text).collect();
     insta::assert_snapshot!(story.join("\n"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_machine_that_watches_a_release_has_no_warnings() {
+    let bench = cluster(2, "");
+    let handle = worker(&bench, false);
+    sleep(MINUTE).await;
+    for line in ["a", "a --renew"] {
+        bench.deploy(line).await.succeeds();
+        sleep(MINUTE * 2).await;
+    }
+    let events = Arc::clone(&handle.state.borrow().clusters[0].events);
+    assert!(events.iter().all(|event| event.level() < Level::Warning), "{events:#?}");
+    let by_hand = bench.world.with(|world| world.droplets().map(|droplet| droplet.id).max().unwrap());
+    bench.world.with(|world| world.delete_by_hand(by_hand));
+    sleep(MINUTE * 2).await;
+    assert!(handle.state.borrow().clusters[0].events.iter().any(|event| event.text().ends_with("left the cluster")));
 }
 
 /// Releases a version with the command, while the service reacts to a quarter more traffic. Returns a row for a table.

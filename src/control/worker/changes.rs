@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Evaluation, EventKind};
 use crate::control::next::Situation;
 use crate::io::cloud::{Usage, WrongClock};
-use crate::model::cluster::{ClusterSpec, DropletId, Observation, Problem, elapsed, short_list};
+use crate::model::cluster::{ClusterSpec, DropletId, Member, Observation, Problem, Role, elapsed, short_list};
 use crate::model::findings::{Finding, FindingGroup, FindingKey, FindingKind, GONE, Level, group_findings};
 use crate::model::policy::{Decision, Refusal, ScalingAction};
 
@@ -20,10 +20,14 @@ const CALM: Duration = Duration::from_secs(300);
 /// The reported state, to find changes.
 #[derive(Debug, Default)]
 pub struct Changes {
-    /// The droplets of the last refresh and their names.
-    droplets: Option<BTreeMap<DropletId, String>>,
+    /// The droplets of the last refresh.
+    droplets: Option<BTreeMap<DropletId, Member>>,
     /// Droplets that our operations have added or removed, which these operations report themselves.
     own: BTreeSet<DropletId>,
+    /// The number of the last release that was seen to have ended.
+    ended_release: Option<u32>,
+    /// When the cluster was last scaled, as of the last refresh without an operation.
+    scaled_at: Option<Timestamp>,
     /// Whether the next release was started here, so that its operation reports it.
     pub is_release_own: bool,
     findings: Vec<Finding>,
@@ -42,7 +46,7 @@ impl Changes {
 
     /// Returns what has changed since the last evaluation.
     pub fn find(&mut self, evaluation: &Evaluation, spec: &ClusterSpec, is_autoscaling: bool) -> Vec<EventKind> {
-        let mut events = self.compare_droplets(&evaluation.observation);
+        let mut events = self.compare_droplets(&evaluation.observation, spec);
         let findings = self.without_single_failures(&evaluation.findings, evaluation.observation.at);
         events.extend(self.compare_findings(&findings, evaluation.situation(spec)));
         if let Some(recommendation) = self.compare_decision(&evaluation.decision, is_autoscaling) {
@@ -56,24 +60,53 @@ impl Changes {
 
     /// Returns what has changed in a group that is only watched.
     pub fn find_watched(&mut self, situation: Situation<'_>, findings: &[Finding]) -> Vec<EventKind> {
-        [self.compare_droplets(situation.observation), self.compare_findings(findings, situation)].concat()
+        [self.compare_droplets(situation.observation, situation.spec), self.compare_findings(findings, situation)]
+            .concat()
     }
 
     /// Finds droplets that were added or removed by others.
-    fn compare_droplets(&mut self, observation: &Observation) -> Vec<EventKind> {
+    fn compare_droplets(&mut self, observation: &Observation, spec: &ClusterSpec) -> Vec<EventKind> {
         // Clones that are still being added are reported when they are ready.
         let members = observation.members.iter().filter(|member| !member.is_pending());
-        let droplets: BTreeMap<_, _> = members.map(|m| (m.droplet.id, m.droplet.name.clone())).collect();
-        let Some(before) = self.droplets.replace(droplets.clone()) else { return Vec::new() };
-        let only_in = |one: &BTreeMap<DropletId, String>, other: &BTreeMap<DropletId, String>| {
+        let before = self.droplets.replace(members.map(|member| (member.droplet.id, member.clone())).collect());
+        let (has_scaled, has_released) = (self.has_scaled(observation), self.has_released(observation));
+        let (Some(before), Some(now)) = (before, &self.droplets) else { return Vec::new() };
+        let only_in = |one: &BTreeMap<DropletId, Member>, other: &BTreeMap<DropletId, Member>| {
             let is_new = |id: &DropletId| !other.contains_key(id) && !self.own.contains(id);
-            let (droplets, names): (Vec<_>, Vec<_>) = one.clone().into_iter().filter(|(id, _)| is_new(id)).unzip();
-            (!droplets.is_empty()).then(|| (droplets, short_list(&names, Clone::clone)))
+            one.values().filter(|member| is_new(&member.droplet.id)).cloned().collect::<Vec<_>>()
         };
-        let added = only_in(&droplets, &before).map(|(droplets, names)| EventKind::DropletsAdded { droplets, names });
-        let removed = only_in(&before, &droplets);
-        let removed = removed.map(|(droplets, names)| EventKind::DropletsRemoved { droplets, names });
-        added.into_iter().chain(removed).collect()
+        let added = only_in(now, &before);
+        // A whole removal can fit between two refreshes.
+        let is_scale_down = has_scaled && added.is_empty() && !observation.members.iter().any(Member::is_pending);
+        let is_replaced = |old: &Member| observation.is_outdated(old, spec) || observation.renewal().is_some();
+        let (removed, lost) = only_in(&before, now).into_iter().partition(|old| {
+            old.is_draining() || (old.role == Role::Clone && (is_scale_down || (has_released && is_replaced(old))))
+        });
+        let [added, removed, lost] = [added, removed, lost].map(|members: Vec<Member>| {
+            let droplets: Vec<DropletId> = members.iter().map(|member| member.droplet.id).collect();
+            (!droplets.is_empty()).then(|| (droplets, short_list(&members, |member| member.droplet.name.clone())))
+        });
+        let events = [
+            added.map(|(droplets, names)| EventKind::DropletsAdded { droplets, names }),
+            removed.map(|(droplets, names)| EventKind::removed_elsewhere(&droplets, &names)),
+            lost.map(|(droplets, names)| EventKind::DropletsRemoved { droplets, names }),
+        ];
+        events.into_iter().flatten().collect()
+    }
+
+    /// Returns true if scaling has started since the last refresh without an operation.
+    fn has_scaled(&mut self, observation: &Observation) -> bool {
+        let (before, newest) = (self.scaled_at, observation.markers.iter().map(|marker| marker.at).max());
+        if observation.lock().is_none() {
+            self.scaled_at = newest;
+        }
+        newest > before
+    }
+
+    /// Returns true if a release has run since the last refresh.
+    fn has_released(&mut self, observation: &Observation) -> bool {
+        let ended = observation.release.as_ref().filter(|_| observation.releasing.is_none()).map(|it| it.number);
+        mem::replace(&mut self.ended_release, ended) != ended || observation.releasing.is_some()
     }
 
     /// Replaces failed requests by those that fail again and again.
@@ -160,140 +193,4 @@ impl Changes {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::ops::RangeInclusive;
-
-    use jiff::Timestamp;
-
-    use super::*;
-    use crate::control::scaling::tests::{policy, spec};
-    use crate::model::cluster::{
-        Droplet, DropletStatus, Health, LoadBalancer, Lock, Member, Membership, Nonce, OperationTag, REBOOTING_TAG,
-        Role,
-    };
-    use crate::model::findings::findings;
-
-    fn droplet(id: u64) -> Droplet {
-        Droplet::example(id, &format!("web{id:03}"))
-    }
-
-    fn observation(ids: RangeInclusive<u64>, status: DropletStatus) -> Observation {
-        let member = |id| Member::new(Droplet { status, ..droplet(id) }, Role::Clone, true);
-        Observation { members: ids.map(member).collect(), ..Observation::empty(Timestamp::UNIX_EPOCH) }
-    }
-
-    fn texts(events: &[EventKind]) -> Vec<String> {
-        events.iter().map(EventKind::text).collect()
-    }
-
-    fn compare(changes: &mut Changes, observation: &Observation) -> Vec<EventKind> {
-        changes.compare_findings(
-            &findings(observation, &spec(), &policy()),
-            Situation { observation, spec: &spec(), policy: &policy() },
-        )
-    }
-
-    #[test]
-    fn the_problem_of_a_deleted_droplet_is_gone_and_not_resolved() {
-        let (mut changes, mut seen) = (Changes::default(), observation(1..=2, DropletStatus::Active));
-        seen.members[1].droplet.status = DropletStatus::Off;
-        compare(&mut changes, &seen);
-        seen.members[1].droplet.tags.push(OperationTag { at: seen.at, nonce: Nonce::new(1) }.draining());
-        seen.locks.push(Lock::new(seen.at, Nonce::new(1)));
-        assert_eq!(compare(&mut changes, &seen), []);
-        seen.members.pop();
-        let texts = texts(&compare(&mut changes, &seen));
-        assert!(texts.len() == 1 && texts[0].starts_with("Gone with the droplet: web002 is off"), "{texts:?}");
-    }
-
-    #[test]
-    fn droplets_that_others_add_or_remove_are_one_event() {
-        let mut changes = Changes::default();
-        let mut compare = |ids| texts(&changes.compare_droplets(&observation(ids, DropletStatus::Active)));
-        assert_eq!(compare(1..=1), [""; 0], "the first refresh is not a change");
-        assert_eq!(compare(1..=155), ["154 droplets (web002, web003 … web155) joined the cluster"]);
-        assert_eq!(compare(1..=154), ["web155 left the cluster"]);
-    }
-
-    #[test]
-    fn droplets_of_our_own_operations_are_not_reported() {
-        let mut changes = Changes::default();
-        changes.compare_droplets(&observation(1..=1, DropletStatus::Active));
-        let mut adding = observation(1..=2, DropletStatus::Active);
-        adding.members[1].droplet.tags.push(OperationTag { at: adding.at, nonce: Nonce::new(1) }.pending());
-        assert_eq!(changes.compare_droplets(&adding), [], "the refresh may find it before the operation knows its id");
-        changes.ignore(DropletId(2));
-        assert_eq!(changes.compare_droplets(&observation(1..=2, DropletStatus::Active)), []);
-        assert_eq!(changes.compare_droplets(&observation(1..=1, DropletStatus::Active)), []);
-    }
-
-    #[test]
-    fn a_problem_is_reported_once_and_once_when_it_is_resolved() {
-        let mut changes = Changes::default();
-        let mut compare = |status| compare(&mut changes, &observation(1..=3, status));
-        let off = compare(DropletStatus::Off);
-        assert!(off.len() == 1 && off[0].text().starts_with("3 droplets"), "{off:?}");
-        assert_eq!(compare(DropletStatus::Off), []);
-        let resolved = compare(DropletStatus::Active);
-        assert!(resolved.len() == 1 && resolved[0].text().ends_with("web003) are on again"), "{resolved:?}");
-    }
-
-    /// Three healthy droplets that have run for a day.
-    fn healthy() -> Observation {
-        let mut seen = observation(1..=3, DropletStatus::Active);
-        seen.at = seen.members[0].droplet.created_at + SignedDuration::from_hours(24);
-        seen.load_balancer = Some(LoadBalancer::example(Membership::ById));
-        seen.members.iter_mut().for_each(|member| member.health = Health::Healthy);
-        seen
-    }
-
-    #[test]
-    fn a_rebooted_droplet_is_healthy_again_when_it_passes_the_check() {
-        let (mut changes, mut seen) = (Changes::default(), healthy());
-        seen.members[1].health = Health::Unhealthy;
-        assert_eq!(compare(&mut changes, &seen).len(), 1);
-        seen.locks.push(Lock::new(seen.at, Nonce::new(1)));
-        seen.members[1].droplet.tags.push(REBOOTING_TAG.to_owned());
-        assert_eq!(compare(&mut changes, &seen), []);
-        seen.members[1].droplet.tags.pop();
-        for health in [Health::Unknown, Health::Unhealthy] {
-            seen.members[1].health = health;
-            assert_eq!(compare(&mut changes, &seen), [], "it neither ends nor starts again");
-        }
-        seen.members[1].health = Health::Healthy;
-        let text = "web002 is healthy again".to_owned();
-        assert_eq!(compare(&mut changes, &seen), [EventKind::FindingResolved { droplet: Some(DropletId(2)), text }]);
-    }
-
-    #[test]
-    fn a_problem_does_not_end_because_a_worse_one_hides_it() {
-        let (mut changes, mut seen) = (Changes::default(), healthy());
-        seen.members[1].attached = false;
-        compare(&mut changes, &seen);
-        seen.members[1].droplet.status = DropletStatus::Off;
-        let off = compare(&mut changes, &seen);
-        assert!(matches!(off[..], [EventKind::Finding { .. }]), "{off:?}");
-        assert_eq!(
-            texts(&compare(&mut changes, &healthy())),
-            ["web002 is on again", "web002 is behind the load balancer again"]
-        );
-    }
-
-    #[test]
-    fn an_interrupted_operation_has_not_ended_when_its_recovery_starts() {
-        let (mut changes, mut seen) = (Changes::default(), healthy());
-        seen.members[1].droplet.tags.push(OperationTag { at: seen.at, nonce: Nonce::new(1) }.pending());
-        assert_eq!(compare(&mut changes, &seen).len(), 1);
-        seen.locks.push(Lock::new(seen.at, Nonce::new(2)));
-        assert_eq!(compare(&mut changes, &seen), []);
-        assert_eq!(texts(&compare(&mut changes, &healthy())), ["the interrupted operation on web002 has ended"]);
-    }
-
-    #[test]
-    fn few_requests_are_reported_once_until_there_are_clearly_more() {
-        let mut changes = Changes::default();
-        let reports = [600, 499, 600, 500, 1500, 400]
-            .map(|hour_left| changes.check_requests(Usage { hour_left, ..Usage::default() }).is_some());
-        assert_eq!(reports, [false, true, false, false, false, true]);
-    }
-}
+mod tests;

@@ -89,7 +89,7 @@ pub enum EventKind {
         /// The names of the first and last ones.
         names: String,
     },
-    /// Droplets were removed by others.
+    /// Droplets were removed, and not by dropscale.
     DropletsRemoved {
         droplets: Vec<DropletId>,
         /// The names of the first and last ones.
@@ -124,6 +124,13 @@ pub enum EventKind {
 }
 
 impl EventKind {
+    /// [`Self::DropletsRemoved`] is a warning, and this is the routine of a release or of scaling.
+    pub(super) fn removed_elsewhere(droplets: &[DropletId], names: &str) -> Self {
+        let (droplet, was) = if let [only] = droplets { (Some(*only), "was") } else { (None, "were") };
+        let text = format!("{} {was} removed by another dropscale", describe(droplets, names));
+        Self::Finding { level: Level::Done, droplet, text }
+    }
+
     /// How important it is.
     pub fn level(&self) -> Level {
         match self {
