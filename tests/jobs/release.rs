@@ -16,7 +16,9 @@ async fn a_release_waits_for_the_jobs_of_each_old_clone() {
         let mut bench = workers(2, BACKLOG);
         bench.configure().max = max;
         Arc::make_mut(&mut bench.spec).clone.check.truncate(usize::from(has_check));
-        bench.deploy("a").await.succeeds().says("Waiting for the jobs on").says("the cluster has no load balancer");
+        bench.deploy("a").await.succeeds().says("Waiting for the jobs on");
+        let end = dropscale::release::ReleaseProgress::new(&bench.look().await, &bench.spec, &bench.policy).text;
+        assert!(end.contains("the cluster has no load balancer"), "{end}");
         assert_eq!((bench.versions(), bench.queue().killed.len()), (vec!["a".to_owned(); 2], 0));
     }
 }

@@ -139,7 +139,9 @@ async fn what_cannot_be_checked_is_called_so_and_refused_if_strict() {
         answer(&bench, requests, |image, _| f64::from(image == "a"));
         sleep(MINUTE).await;
         bench.refuses("a --strict", "could not be checked").await;
-        bench.deploy("a").await.succeeds().says("not checked: only the health check").says("`clone.check`");
+        bench.deploy("a").await.succeeds().says("a passes the health check, and is in use now");
+        let end = dropscale::release::ReleaseProgress::new(&bench.look().await, &bench.spec, &bench.policy).text;
+        assert!(end.contains("not checked: only the health check") && end.contains("`clone.check`"), "{end}");
     }
     let bench = cluster(1, "");
     bench.start("a --strict").await;

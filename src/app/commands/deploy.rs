@@ -13,7 +13,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
 use crate::control::observe::find_image;
-use crate::control::scaling::{Change, OperationKind, Plan, PlannedDroplets};
+use crate::control::scaling::{Change, Plan, PlannedDroplets};
 use crate::control::setup::{SetupError, SnapshotTaker};
 use crate::control::worker::{ClusterController, ReleaseEnd, ReleaseError, cancelled_by};
 use crate::model::cluster::{ClusterSpec, Droplet, Image, Observation};
@@ -191,7 +191,7 @@ impl DeployCommand<'_> {
 
     /// Shows the plan and asks for confirmation. Returns false in a dry run.
     fn confirm(&self, plan: Plan, deployment: &Deployment) -> Result<bool, Failure> {
-        let question = OperationKind::DEPLOY.questions[0];
+        let question = &safe(&format!("{}?", deployment.title()), self.console.style);
         self.preview(plan, deployment).confirm(self.is_confirmed(), question, Stream::Out, self.session, self.console)
     }
 

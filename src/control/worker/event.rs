@@ -230,6 +230,10 @@ impl EventKind {
             {
                 text.clone()
             }
+            // The step that rejects a version has done its job, and its text says what has failed.
+            Self::OperationEnded { kind, outcome: Outcome::Failed(text), .. } if *kind == OperationKind::REPLACE => {
+                text.clone()
+            }
             Self::OperationEnded { kind, outcome, .. } => {
                 let result = match outcome {
                     Outcome::Done(_) if kind.only_starts_draining() => "is waiting",

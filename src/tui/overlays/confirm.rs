@@ -290,14 +290,14 @@ fn explain_operation(context: &Context, change: &Change, is_chosen: bool) -> Dia
     let kind = change.kind();
     let plan = match plan(context, change) {
         Ok(plan) => plan,
-        Err(why) => return Dialog { title: kind.title.to_owned(), text: context.sentence(&why), ..Dialog::default() },
+        Err(why) => return Dialog { title: change.title(), text: context.sentence(&why), ..Dialog::default() },
     };
     let (text, remarks) = plan.text.split_once("\n\n").unwrap_or((&plan.text, ""));
     let remarks = if is_chosen { "To remove another clone, select it first." } else { remarks };
     let run = Command::Run { cluster: context.settings.cluster, operation: Operation::requested(plan.change.clone()) };
     let next = change.question_about_jobs(&context.cluster.spec).map(|_| Question::InterruptJobs(change.clone()));
     Dialog {
-        title: format!("{}?", kind.title),
+        title: format!("{}?", change.title()),
         text: context.complete(text),
         remarks: add_flags(remarks, &context.command_flags()),
         warnings: warnings(context, &plan.warnings, kind),

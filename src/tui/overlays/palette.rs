@@ -83,13 +83,12 @@ fn describe(change: &Change, context: &Context) -> String {
     match change {
         Change::Up(count) => format!("Add {}", plural(*count, "droplet")),
         Change::Down(Selection::Count(count)) => format!("Remove {}", plural(*count, "clone")),
-        Change::Deploy(deployment) => format!("Release {}", deployment.snapshot),
         Change::Pause(Some(pause)) => {
             format!("Pause autoscaling on every machine for {}", format_duration(elapsed(context.now, pause.until)))
         }
         change => match change.droplet().and_then(|id| context.member(id)) {
-            Some(member) => format!("{}: {}", change.kind().title, member.droplet.name),
-            None => change.kind().title.to_owned(),
+            Some(member) => format!("{}: {}", change.title(), member.droplet.name),
+            None => change.title(),
         },
     }
 }

@@ -77,7 +77,7 @@ fn the_release_page_compares_both_versions() {
         screen.expect(text);
     }
     screen.keys("t");
-    screen.expect("Take the release back");
+    screen.expect("Roll back to web-2025-11?");
     let undo = Deployment::undo(screen.state.clusters[0].observation.as_ref().unwrap()).unwrap();
     assert_eq!(screen.keys("y"), [run(Change::Deploy(undo))]);
 }

@@ -20,7 +20,7 @@ impl OperationKind {
         key: "deploy",
         name: "Release",
         activity: "Starting a release",
-        title: "Replace all clones",
+        title: "Release",
         button: "start",
         questions: ["Release it?"; 2],
         direction: ScalingAction::NoChange,
@@ -28,6 +28,18 @@ impl OperationKind {
         phases: &[Phase::Lock, Phase::Mark],
         request: |_| None,
     };
+}
+
+impl Deployment {
+    /// Returns the title of its confirmation.
+    pub(crate) fn title(&self) -> String {
+        match (self.is_undo(), self.is_resumed, self.is_renewal()) {
+            (true, ..) => format!("Roll back to {}", self.snapshot),
+            (_, true, _) => "Continue the release".to_owned(),
+            (_, _, true) => "Renew all clones".to_owned(),
+            _ => format!("Release {}", self.snapshot),
+        }
+    }
 }
 
 /// Plans to write this release. A lock does not prevent that: the start waits for it.
@@ -49,8 +61,11 @@ pub fn plan(deployment: &Deployment, context: &PlanContext<'_>) -> Result<Plan, 
         return Ok(context.plan_one(change, base, CONTINUE.to_owned(), requests));
     }
     let (goal, effort) = (describe_goal(&rollout) + &describe_base(&rollout, base), describe_effort(&rollout));
-    let text =
-        format!("{goal}{}\n\n{}", effort.map(|effort| format!("\n{effort}")).unwrap_or_default(), remarks(&rollout));
+    let text = format!(
+        "{goal}{}\n\n{}",
+        effort.map(|effort| format!("\n{effort}")).unwrap_or_default(),
+        remarks(&rollout, observation)
+    );
     let warnings =
         warn_of_rejection(deployment, observation).into_iter().chain(warnings(deployment, &rollout)).collect();
     let plan = Plan { warnings, ..context.plan_one(change, base, text, requests) };
@@ -99,7 +114,7 @@ fn describe_goal(rollout: &Rollout<'_>) -> String {
             rollout.spec.name
         ),
         ReleaseKind::Cancel => {
-            format!("Take the release back: its new droplet is removed, and {version} stays in use.")
+            format!("Stop the release: its new droplet is removed, and {version} stays in use.")
         }
         ReleaseKind::Undo => format!("Take the release back: {replaced}, and {version} is in use again."),
         ReleaseKind::Repair => format!("Keep {version} in use: {replaced}."),
@@ -123,10 +138,14 @@ fn describe_base(rollout: &Rollout<'_>, base: &Member) -> String {
     }
 }
 
-/// Returns what is true for every release. It comes last, as a paragraph of its own.
-fn remarks(rollout: &Rollout<'_>) -> String {
+/// Returns what is good to know. It comes last, as a paragraph of its own.
+fn remarks(rollout: &Rollout<'_>, before: &Observation) -> String {
+    let continuation = format!("If dropscale stops here, {}.", rollout.continuation());
+    if before.release.is_some() {
+        return continuation;
+    }
     let older = "stop scaling during a release, and may create the old version after it";
-    format!("If dropscale stops here, {}. To be safe, {UPGRADE_OTHERS} {older}.", rollout.continuation())
+    format!("{continuation} This is the cluster's first release, so {UPGRADE_OTHERS} {older}.")
 }
 
 /// Says how long it takes and what it costs, unless there is nothing to do.
@@ -148,9 +167,10 @@ fn describe_effort(rollout: &Rollout<'_>) -> Option<String> {
     let step = release_step_duration(timing).saturating_sub(saved) + rollout.observation.preparation_time();
     let time = step.saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX));
     let work = if rollout.spec.has_load_balancer() { "requests" } else { "jobs" };
+    let overlap = if rollout.is_renewal() { String::new() } else { format!(" Meanwhile both versions get {work}.") };
     let total = rollout.monthly_costs().map(|(_, total)| format!(" Afterwards the cluster costs ${total:.2}/mo."));
     Some(format!(
-        "This takes about {}, with up to {} more at a time ({} each). Meanwhile both versions get {work}.{}",
+        "This takes about {}, with up to {} more at a time ({} each).{overlap}{}",
         format_duration(time),
         plural(batches.into_iter().max().unwrap_or(1).min(room), "droplet"),
         format_price(rollout.price()),

@@ -63,7 +63,11 @@ pub fn plan(limits: Option<TemporaryLimits>, context: &PlanContext<'_>) -> Resul
             .map(|limit| format!("the spending limit of ${limit}/mo still applies"))
             .into_iter()
             .chain(limits.into_iter().flat_map(|limits| lower_limits(limits.max.max(limits.min), observation)))
-            .chain(limits.map(|_| format!("{UPGRADE_OTHERS} may stop scaling under these limits")))
+            .chain(
+                limits
+                    .filter(|_| observation.limits.is_empty())
+                    .map(|_| format!("{UPGRADE_OTHERS} may stop scaling under these limits")),
+            )
             .collect(),
         ..context.plan_one(Change::Limit(limits), base, text, Vec::new())
     })

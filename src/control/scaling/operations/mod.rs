@@ -125,6 +125,11 @@ impl Change {
         }
     }
 
+    /// Returns the title of its confirmation.
+    pub(crate) fn title(&self) -> String {
+        if let Self::Deploy(deployment) = self { deployment.title() } else { self.kind().title.to_owned() }
+    }
+
     /// Plans it: what it would do, or why it is refused. A pure function, called before asking the user, and again with the lock on
     /// fresh data.
     pub fn plan(

@@ -219,8 +219,11 @@ impl Run {
     async fn store_verdict(&self, verdict: Verdict, rollout: &Rollout<'_>) -> DropletResult {
         let remark = remark_on_times(rollout.observation);
         let (version, why) = (rollout.observation.version_name(rollout.target()), verdict.reason() + &remark);
-        let and = if matches!(verdict, Verdict::Works { .. }) { "and" } else { "but" };
-        let accepted = format!("{version} is in use now, {and} {verdict}{remark}");
+        let accepted = match verdict {
+            // The plan and the end of the release say why.
+            Verdict::NotChecked(_) => format!("{version} passes the health check, and is in use now{remark}"),
+            _ => format!("{version} is in use now, and {verdict}{remark}"),
+        };
         let record = ReleaseRecord { verdict: Some(verdict), ..rollout.record.clone() };
         let release = if record.has_failed() { rollout.release.rejected() } else { rollout.release.accepted() };
         release_tags::write_release(&self.start(), &release, &record, rollout.observation).await?;
