@@ -7,7 +7,7 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::Span;
 
 use super::Theme;
-use crate::control::scaling::Phase;
+use crate::control::scaling::{OperationKind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
@@ -83,11 +83,13 @@ impl Status {
     /// Describes how a droplet is.
     pub fn of_droplet(member: &Member, cluster: &ClusterState) -> Self {
         let id = member.droplet.id;
-        if let Some(operation) = cluster.running()
+        // The start of a release only writes tags to the base droplet.
+        if let Some(operation) = cluster.running().filter(|operation| operation.kind != OperationKind::DEPLOY)
             && let Some(clone) = operation.clones.iter().find(|clone| clone.droplet == Some(id))
             && let Some(phase) = clone.current()
         {
-            let is_removed = operation.kind.direction == ScalingAction::Down;
+            let is_removed = operation.kind.direction == ScalingAction::Down
+                || clone.phases.iter().any(|it| it.phase == Phase::Delete);
             return Self::new(Level::Info, present_participle(phase.phase, is_removed));
         }
         let stage = |level| Self::new(level, member.stage_word());

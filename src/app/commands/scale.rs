@@ -16,8 +16,8 @@ use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::app::program::{Stream, json};
 use crate::control::scaling::{
-    Change, Operation, OperationKind, OperationState, Outcome, Plan, PlanOptions, Reporter, Selection, change_to_count,
-    has_unfinished,
+    Change, CloneProgress, Operation, OperationKind, OperationState, Outcome, Phase, PhaseState, Plan, PlanOptions,
+    Reporter, Selection, change_to_count, has_unfinished,
 };
 use crate::control::worker::{ClusterController, Evaluation};
 use crate::io::cloud::ApiRequest;
@@ -265,7 +265,9 @@ pub fn reporter(console: Console) -> Reporter {
     Arc::new(move |state: &OperationState| {
         let mut printed = printed.lock().unwrap_or_else(PoisonError::into_inner);
         for (index, clone) in state.clones.iter().enumerate() {
-            let Some(phase) = clone.current() else { continue };
+            // A note says why it waits.
+            let is_shown = |phase: &&PhaseState| phase.note.is_some() || !is_bookkeeping(state, clone);
+            let Some(phase) = clone.current().filter(is_shown) else { continue };
             let progress = (phase.phase, phase.note.clone());
             if printed.get(&index) == Some(&progress) {
                 continue;
@@ -273,9 +275,16 @@ pub fn reporter(console: Console) -> Reporter {
             printed.insert(index, progress);
             let name = clone.name.as_ref().map_or_else(String::new, |name| format!("{name}: "));
             let note = phase.note.as_ref().map_or_else(String::new, |note| format!(" ({note})"));
-            console.progress(&safe(&format!("{name}{}{note}", phase.phase.describe()), console.style));
+            console.progress(&safe(&format!("{name}{}{note}", state.describe(phase.phase)), console.style));
         }
     })
+}
+
+/// A release and a rolling command take many operations, each of which locks the cluster and writes its tags.
+fn is_bookkeeping(state: &OperationState, clone: &CloneProgress) -> bool {
+    let is_step = [OperationKind::REPLACE, OperationKind::ROLL].contains(&state.kind);
+    let is_locking = clone.current().is_some_and(|now| now.phase == Phase::Lock);
+    state.kind == OperationKind::DEPLOY || (is_step && (is_locking || clone.name.is_none()))
 }
 
 /// The exit code for the result of an operation.

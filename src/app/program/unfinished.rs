@@ -14,7 +14,8 @@ pub fn unfinished(before: &AppState, after: &AppState) -> Vec<String> {
         let what = operation.kind.activity.to_lowercase();
         let names = operation.names().join(", ");
         let droplet = if names.is_empty() { names } else { format!(", droplet {names}") };
-        let phase = operation.current().map_or_else(String::new, |phase| format!(" ({})", phase.phase.describe()));
+        let phase =
+            operation.current().map_or_else(String::new, |phase| format!(" ({})", operation.describe(phase.phase)));
         let next = if before.demo {
             "The demo's cloud is gone"
         } else {

@@ -202,6 +202,16 @@ impl OperationState {
         self.droplets().next().is_none() && matches!(self.outcome, Some(Outcome::Refused(_)))
     }
 
+    /// Describes a phase in a few words. Some phases mean something else outside of scaling.
+    pub(crate) fn describe(&self, phase: Phase) -> &'static str {
+        match phase {
+            Phase::Mark if self.kind == OperationKind::DETACH => "marking as detached",
+            Phase::Mark if self.kind == OperationKind::DEPLOY || self.names().is_empty() => "recording the release",
+            Phase::Cleanup if self.kind == OperationKind::LIMIT => "writing the limits",
+            phase => phase.describe(),
+        }
+    }
+
     /// The clone it is working on: of several, the first one that has not ended.
     pub fn active(&self) -> Option<&CloneProgress> {
         self.clones.iter().find(|clone| clone.current().is_some())

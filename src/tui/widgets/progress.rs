@@ -57,7 +57,7 @@ impl<'a> RunningOperation<'a> {
     /// Returns a line for each droplet with its steps. The last one ends with what the operation is waiting for.
     pub fn steps(&self, context: &Context) -> Vec<Line<'static>> {
         let (theme, operation) = (context.theme(), &*self.state);
-        let steps = |clone: &CloneProgress| clone_steps(theme, operation.kind, clone);
+        let steps = |clone: &CloneProgress| clone_steps(theme, operation, clone);
         let mut lines: Vec<Line> = operation.clones.iter().map(steps).collect();
         // An outage of the API is a problem of its own.
         let is_live = matches!(context.cluster.connection, ConnectionState::Live);
@@ -135,7 +135,8 @@ fn clone_progress(kind: &OperationKind, member: &Member, started_at: Timestamp) 
     CloneProgress { droplet, name, phases, outcome: None }
 }
 
-fn clone_steps(theme: &Theme, kind: &OperationKind, clone: &CloneProgress) -> Line<'static> {
+fn clone_steps(theme: &Theme, operation: &OperationState, clone: &CloneProgress) -> Line<'static> {
+    let kind = operation.kind;
     let mut spans = vec![clone.name.clone().unwrap_or_else(|| "Preparing".to_owned()).bold()];
     let current = clone.current().map(|phase| phase.phase);
     let steps = kind.phases.iter().filter_map(|phase| Some((phase, phase.words()?)));
@@ -151,6 +152,6 @@ fn clone_steps(theme: &Theme, kind: &OperationKind, clone: &CloneProgress) -> Li
     }
     // Undoing a failed step, or a recovery.
     let other = current.filter(|phase| *phase != Phase::Lock && !kind.phases.contains(phase));
-    spans.extend(other.map(|phase| format!("  ● {}", phase.describe()).bold()));
+    spans.extend(other.map(|phase| format!("  ● {}", operation.describe(phase)).bold()));
     Line::from(spans)
 }

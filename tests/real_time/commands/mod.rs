@@ -65,7 +65,7 @@ pub fn in_terminal(api: &str, arguments: &[&str], typed: &str) -> (u32, String) 
     type_into(&program(home.path(), api, arguments), typed)
 }
 
-fn type_into(plain: &Command, typed: &str) -> (u32, String) {
+pub fn type_into(plain: &Command, typed: &str) -> (u32, String) {
     use portable_pty::{PtySize, native_pty_system};
     let pair = native_pty_system().openpty(PtySize { rows: 50, cols: 200, pixel_width: 0, pixel_height: 0 }).unwrap();
     let mut child = pair.slave.spawn_command(pty::builder(plain)).unwrap();

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read};
-use std::process::{Child, ChildStderr, Stdio};
+use std::process::{Child, ChildStderr, Command, Stdio};
 use std::time::Duration;
 
 use dropscale::simulator::{Flaw, Scenario};
@@ -67,10 +67,20 @@ impl Site {
         fs::write(&path, fs::read_to_string(&path).unwrap_or_default() + text).unwrap();
     }
 
-    pub fn start(&self, line: &str) -> Running {
+    /// Returns what a terminal shows, in which this is typed.
+    pub fn in_terminal(&self, line: &str, typed: &str) -> String {
+        crate::commands::type_into(&self.command(line), typed).1
+    }
+
+    fn command(&self, line: &str) -> Command {
         let mut command = launcher::dropscale(self.home.path());
         command.env("DIGITALOCEAN_API_URL", &self.api.url);
         command.env("DIGITALOCEAN_ACCESS_TOKEN", "simulated").args(line.split(' '));
+        command
+    }
+
+    pub fn start(&self, line: &str) -> Running {
+        let mut command = self.command(line);
         let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         Running { messages: BufReader::new(child.stderr.take().unwrap()), child, read: String::new() }
     }
