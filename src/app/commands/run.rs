@@ -24,7 +24,7 @@ use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
 use crate::app::program::subject::Subject;
 use crate::io::ssh::{RemoteCommand, RemoteResult, Ssh, SshError, join_for_any_shell};
-use crate::model::cluster::{Droplet, plural, short_list};
+use crate::model::cluster::{Droplet, Observation, plural, short_list};
 use crate::model::policy::Refusal;
 use crate::util::sort::Sort;
 use crate::util::text::escape;
@@ -114,7 +114,22 @@ pub async fn run(args: &RunArgs, subject: Subject<'_>, is_dry_run: bool, console
         Some(rolling) => roll(&rolling, &droplets, args.timeout, ssh, console).await?,
         None => (run_on_all(ssh, &droplets, &remote, console).await?, None),
     };
-    report(&droplets, &results, failure, session, console)
+    let exit = report(&droplets, &results, failure, session, console)?;
+    // Nothing tells whether a command has changed a droplet, but these flags are made for commands that do.
+    if let Some(session) = session.filter(|_| args.rolling || args.stdin) {
+        note_new_clones(&results, &observation, session, console);
+    }
+    Ok(exit)
+}
+
+fn note_new_clones(results: &[(&Droplet, RemoteResult)], seen: &Observation, session: &Session, console: Console) {
+    let ran: Vec<_> = results.iter().filter(|(_, result)| result.exit.is_ok()).map(|(droplet, _)| droplet.id).collect();
+    let first =
+        if seen.base.is_some_and(|base| ran.contains(&base)) { "" } else { "make them on the base droplet and " };
+    if !ran.is_empty() {
+        let text = format!("New clones will not have changes to files. To keep them, {first}run `dropscale deploy`");
+        console.note(&session.command_flags.complete(&text));
+    }
 }
 
 /// Prints the results. `failure` says why a rolling command has stopped early.
@@ -140,10 +155,6 @@ fn report(
         document["error"] = why.into();
     }
     console.show(|| document, || text)?;
-    if let Some(session) = session.filter(|_| results.iter().any(|(_, result)| result.exit.is_ok())) {
-        let text = "New clones will not have any changes. To keep them, release a snapshot with `dropscale deploy`";
-        console.note(&session.command_flags.complete(text));
-    }
     Ok(if success { Exit::Done } else { Exit::Failed })
 }
 

@@ -24,12 +24,16 @@ fn equal_results_of_twenty_droplets_are_grouped_and_each_failure_is_named() {
     assert!(lines[2].starts_with("web004: ") && lines[2].contains("timed out"), "{out}");
     assert!(lines[3].starts_with("web005: permission denied"), "{out}");
     assert_eq!(lines[4..], [r"web006: exit code 7: \x1b[2J", "web008: powered off"]);
-    assert!(err.contains("New clones will not have"), "{err}");
+    assert!(!err.contains("dropscale deploy"), "{err}");
     assert_eq!(fleet.count_connections(LATER), 1, "the jump host");
     let (code, out, _) = fleet.run(&["run", "--on", "base,web007", "--", "echo", "a  $b"]);
     assert_eq!((code, out.as_str()), (0, "base, web007: a  $b\n"));
     assert_eq!(fleet.count_connections("web007"), 1, "the connection is shared");
     assert!(fleet.api.is_unchanged());
+    for (name, advice) in [("base", "keep them, run `dropscale deploy"), ("web001", "make them on the base droplet")] {
+        let (_, _, err) = fleet.run(&["run", "--on", name, "--stdin", "--", "cat"]);
+        assert!(err.contains(advice), "{err}");
+    }
 }
 
 #[test]
