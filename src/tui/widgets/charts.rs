@@ -190,10 +190,10 @@ impl<'a> Charts<'a> {
         };
         let values = &self.with_shortage(&serving);
         let note = match (cluster.policy.min, cluster.policy.max) {
-            _ if *values != serving => Span::styled("▄ missing", theme.warning),
             (_, 0) => Span::default(),
             (min, max) => Span::styled(format!("{min} to {max} allowed"), theme.label),
         };
+        let note = self.describe_shortage(values, &serving).unwrap_or(note);
         let heading =
             Heading { name: "Droplets", value: self.at_cursor(Span::styled(text, theme.capacity).bold()), note };
         let style = &|index: usize, height| if Some(height) > serving[index] { theme.warning } else { theme.capacity };
@@ -201,19 +201,36 @@ impl<'a> Charts<'a> {
         self.finish(frame, chart, heading, &curve, &[]);
     }
 
+    /// Explains the part of the chart above the serving droplets. That is only a warning while droplets are missing.
+    fn describe_shortage(&self, raised: &[Option<f64>], serving: &[Option<f64>]) -> Option<Span<'static>> {
+        let (context, theme) = (self.context, self.context.theme());
+        let last = raised.iter().zip(serving).rposition(|(raised, serving)| raised != serving)?;
+        let cluster = context.cluster;
+        let count = cluster.observation.as_ref().map_or(0, |seen| seen.serving().count()) as f64;
+        let is_short = |metric: &Metric| {
+            let needed = value::series(cluster, *metric, None).and_then(|series| self.needed(*metric, series.last()?));
+            needed.is_some_and(|needed| needed.value > count)
+        };
+        Some(if self.ends_now && cluster.policy.targets.keys().any(is_short) {
+            Span::styled("▄ missing", theme.warning)
+        } else {
+            Span::styled(format!("too few at {}", self.time(self.period.start_of(last, serving.len())?)), theme.label)
+        })
+    }
+
+    /// Returns how many droplets would have kept a sample at its target, or 0 if there were enough.
+    fn needed(&self, metric: Metric, sample: Sample) -> Option<Sample> {
+        let serving = value::serving_at(self.context.cluster, sample.at)?;
+        let needed = droplets_at_target(&self.context.cluster.policy, metric, sample.value, serving)?;
+        Some(Sample { value: if needed > serving * MetricLimits::TOLERANCE { needed.ceil() } else { 0.0 }, ..sample })
+    }
+
     /// Raises the numbers of droplets to those that would have kept the metrics at their targets.
     fn with_shortage(&self, serving: &[Option<f64>]) -> Vec<Option<f64>> {
         let (policy, mut raised) = (&self.context.cluster.policy, serving.to_vec());
         for metric in policy.targets.keys() {
             let Some(series) = value::series(self.context.cluster, *metric, None) else { continue };
-            let needed = |sample: &Sample| {
-                let serving = value::serving_at(self.context.cluster, sample.at)?;
-                let needed = droplets_at_target(policy, *metric, sample.value, serving)?;
-                Some(Sample {
-                    value: if needed > serving * MetricLimits::TOLERANCE { needed.ceil() } else { 0.0 },
-                    ..*sample
-                })
-            };
+            let needed = |sample: &Sample| self.needed(*metric, *sample);
             let needed =
                 self.period.peaks(&Series::new(series.samples().iter().filter_map(needed)), serving.len(), Busy::High);
             for (raised, needed) in raised.iter_mut().zip(needed) {

@@ -17,6 +17,21 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Screen, clone, run};
 
 #[test]
+fn droplets_are_only_called_missing_while_they_are() {
+    for (cpu, note) in [([90.0, 90.0], "▄ missing"), ([90.0, 20.0], "too few at "), ([20.0, 20.0], " allowed")] {
+        let mut screen = Screen::new(Fixture::new(3));
+        screen.update(|state| {
+            let cluster = &mut state.clusters[0];
+            Arc::make_mut(&mut cluster.policy).targets.insert(Metric::Cpu, 50.0);
+            let times = [1200, 30].map(|ago| fixtures::now() - jiff::SignedDuration::from_secs(ago));
+            let samples = times.into_iter().zip(cpu).map(|(at, value)| Sample { at, value });
+            Arc::make_mut(&mut cluster.history).cluster.insert(Metric::Cpu, Series::new(samples));
+        });
+        screen.expect(note);
+    }
+}
+
+#[test]
 fn a_selection_stays_on_its_droplet() {
     let mut screen = Screen::new(Fixture::new(5));
     screen.keys("jj");
