@@ -60,6 +60,16 @@ async fn a_machine_that_watches_a_release_has_no_warnings() {
     assert!(handle.state.borrow().clusters[0].events.iter().any(|event| event.text().ends_with("left the cluster")));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_step_that_the_service_makes_first_is_not_reported_as_refused() {
+    let mut bench = cluster(3, "latency = { min = '100ms', max = '300ms' }");
+    bench.configure().max = 6;
+    let _service = worker(&bench, true);
+    let said = bench.deploy("a").await.succeeds().said;
+    let mut lines = said.lines();
+    assert!(!lines.any(|line| line.starts_with("another operation") || line.starts_with("no release")), "{said}");
+}
+
 /// Releases a version with the command, while the service reacts to a quarter more traffic. Returns a row for a table.
 async fn release_beside_the_service(clones: u32, lag_s: u32) -> String {
     let text = format!(

@@ -73,6 +73,8 @@ pub(crate) struct Driver<'a> {
     unread_since: Option<Instant>,
     /// Why the last operation was refused, until the next response shows whether another machine was only faster.
     refusal: Option<String>,
+    /// Why the last step of a release was refused. It is only reported if that step stays due.
+    refused_step: Option<String>,
     /// The highest number of a release so far, and when it was first read.
     newest_release: (Option<u32>, Instant),
 }
@@ -97,6 +99,7 @@ impl<'a> Driver<'a> {
             stalled_since: None,
             unread_since: None,
             refusal: None,
+            refused_step: None,
             newest_release: (None, Instant::now()),
         }
     }
@@ -223,7 +226,10 @@ impl<'a> Driver<'a> {
         // The caller reports the end, and all results of the other goals.
         let is_reported = matches!(goal, Goal::Roll(_) | Goal::Deploy(_) | Goal::Release(_) | Goal::Discard(..));
         let is_last = if outcome.is_done() { due.step == Some(StepAction::Finish) } else { is_end };
-        if is_reported && !is_last {
+        // Autoscaling makes the same steps, and is often faster.
+        let is_refused_step = matches!((goal, &outcome), (Goal::Release(_), Outcome::Refused(_)));
+        self.refused_step = is_refused_step.then(|| outcome.text().to_owned());
+        if is_reported && !is_last && !is_refused_step {
             self.report_once(outcome.text(), outcome.text());
         }
         match outcome {
@@ -279,7 +285,7 @@ impl<'a> Driver<'a> {
                     Delay::Autoscaling(_) | Delay::Creation(_) | Delay::HealthChecks(_) | Delay::Release(_) => {}
                 }
             }
-            Next::Do(_) | Next::Done => {}
+            Next::Do(_) | Next::Done => self.refused_step.take().iter().for_each(|why| self.report_once(why, why)),
         }
         self.sleep(observation.refresh_interval(timing.poll)).await
     }

@@ -175,6 +175,8 @@ impl EventKind {
     fn is_detail(&self) -> bool {
         match self {
             Self::Finding { level, .. } => *level == Level::Info,
+            // A step that stays impossible becomes a finding.
+            Self::OperationEnded { kind, outcome: Outcome::Refused(_), .. } => *kind == OperationKind::REPLACE,
             Self::Recommendation { decision, is_autoscaling } => {
                 let is_reported = |refusal: &Refusal| match refusal {
                     // A finding says the same.
