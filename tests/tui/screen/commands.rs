@@ -164,9 +164,11 @@ fn advice_names_what_works_here() {
 }
 
 #[test]
-fn the_help_starts_with_the_keys_of_the_page() {
+fn the_help_starts_with_a_summary_and_its_list_with_the_keys_of_the_page() {
     let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), (80, 24));
     screen.keys("R?");
+    screen.expect("N      Release a snapshot");
+    screen.press(KeyCode::Down);
     let text = screen.text();
     let places =
         ["This page", "N          New release", "< >        Tabs", "Show the overview"].map(|it| text.find(it));

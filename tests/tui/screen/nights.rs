@@ -190,7 +190,7 @@ async fn a_database_outage_on_all_droplets() {
     // The charts have to go back further than their hour.
     night.change("web", 70, |world, id| world.set_errors(id, false)).await;
     let screen = night.check("database").await;
-    screen.expect("Mon 02:");
+    screen.expect("Mon 03:02 to 04:02");
     screen.expect("100");
 }
 
@@ -234,7 +234,7 @@ async fn a_gap() {
     night.change("web002", 20, |world, id| world.set_errors(id, false)).await;
     night.start_service("second");
     night.pass(6).await;
-    night.check("gap").await.expect("░ not recorded");
+    night.check("gap").await.expect("Nothing was recorded at that time");
 }
 
 #[test]

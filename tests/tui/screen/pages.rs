@@ -256,7 +256,7 @@ fn the_selected_event_and_the_cursor_of_the_charts_move_together() {
     let mut screen = Screen::new(Fixture::new(3));
     screen.keys("ejjj");
     screen.expect(" 11:35 ");
-    screen.expect("Droplets 2 ");
+    screen.expect("│ 2    ");
     for _ in 0..40 {
         screen.press(KeyCode::Left);
     }

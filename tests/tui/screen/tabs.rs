@@ -37,8 +37,9 @@ fn the_header_names_the_tab_and_the_keys_of_the_others() {
         for (key, name) in TABS {
             screen.keys(key);
             assert_eq!(place(&screen), name);
+            // Esc leads to the overview, so its key is the first to make room.
             TABS.iter()
-                .filter(|(other, _)| *other != key)
+                .filter(|(other, name)| *other != key && (size.0 > 80 || *name != "Overview"))
                 .for_each(|(key, name)| screen.expect(&format!("{key} {name}")));
         }
     }
@@ -131,6 +132,6 @@ fn the_footer_leads_to_the_tabs_if_the_header_has_no_room_for_their_keys() {
     let mut state = Fixture::new(3).build();
     "shop-production".clone_into(&mut Arc::make_mut(&mut state.clusters[0].spec).name);
     let screen = Screen::with(state, fixtures::options(), (80, 24));
-    screen.expect("Live Logs Events");
+    screen.expect("Live  Logs  Events");
     screen.expect("< > tabs");
 }
