@@ -30,7 +30,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Prologue {
     tick: Duration,
     length: u32,
-    /// When a program runs away on the newest clone, its requests start to fail, and its health check does.
+    /// When a program runs away on a clone, its requests start to fail, and its health check does.
     runaway_at: u32,
     errors_at: u32,
     unhealthy_at: u32,
@@ -118,7 +118,7 @@ impl Prologue {
             sleep(self.tick).await;
             world.with(|world| match tick {
                 _ if tick == self.runaway_at => {
-                    clone = newest_serving(world);
+                    clone = oldest_clone(world);
                     world.toggle_runaway(clone);
                 }
                 _ if tick == self.errors_at => world.set_errors(clone, true),
@@ -139,9 +139,11 @@ pub fn adjust_to_night(policy: &mut Policy) {
     policy.replace_unhealthy_after = Some(NIGHT.tick * NIGHT.replaced_after);
 }
 
-fn newest_serving(world: &World) -> u64 {
-    let members = world.balancers().iter().flat_map(|balancer| &balancer.members);
-    members.filter(|(_, member)| member.healthy).map(|(id, _)| *id).max().unwrap_or_default()
+/// Scaling down removes the newest clone, which would end the failure before it starts.
+fn oldest_clone(world: &World) -> u64 {
+    let clones = world.droplets().filter(|droplet| droplet.name != world.scenario().cluster.base);
+    let is_member = |id: &u64| world.balancers().iter().any(|balancer| balancer.members.contains_key(id));
+    clones.map(|clone| clone.id).filter(is_member).min().unwrap_or_default()
 }
 
 /// Stands for `record = true`.

@@ -71,7 +71,6 @@ fn one_key_releases_a_working_version_and_another_a_broken_one() {
         let mut pty = start_with(&["--scenario", scenario.to_str().unwrap()]);
         pty.expect("web001");
         pty.keys(key);
-        pty.keys("R");
         pty.expect(&format!("Trying {snapshot}"));
     }
 }
@@ -85,6 +84,16 @@ fn the_demo_scales_by_itself_and_quitting_reports_what_is_unfinished() {
     pty.expect("Unfinished: scaling up of");
     assert_eq!(pty.wait_for_end(), 0);
     pty.assert_restored();
+}
+
+#[test]
+fn the_default_demo_has_an_incident_with_lanes_and_log_lines() {
+    let mut pty = start();
+    pty.expect("web-base");
+    pty.keys("e");
+    for text in ["convert ran away with the CPU on web001", "CPU of each droplet", "LAST LOG LINES"] {
+        pty.expect(text);
+    }
 }
 
 #[test]
@@ -125,7 +134,7 @@ fn the_keys_of_a_configuration_are_used_and_shown() {
     pty.keys("\x1bOQ");
     pty.expect("Add (y)");
     pty.keys("n?");
-    pty.expect("f2         Add a droplet");
+    pty.expect("f2     Add a droplet");
     pty.keys("\x03");
     assert_eq!(pty.wait_for_end(), 0);
 }
