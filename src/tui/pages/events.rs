@@ -18,7 +18,7 @@ use ratatui::widgets::{Block, Padding, Paragraph};
 use serde_json::json;
 
 use self::headline::headline;
-use self::recorded::{all_events, heading};
+use self::recorded::{all_events, last_events};
 use self::rows::{EventRow, Place, fold, join_operations};
 use crate::config::keymap::KeyAction;
 use crate::control::recording::{Incident, Playback};
@@ -29,7 +29,6 @@ use crate::tui::overlays::{EventDetails, Filter};
 use crate::tui::report::markdown;
 use crate::tui::view::{Context, Effect, Hint, LogScope, Target, View};
 use crate::tui::widgets::{RowSelection, Timeline, draw_moment, indented, note, panel, rows_of, sample_near, wrap};
-use crate::util::sort::Sort;
 use crate::util::text::{add_flags, contains_ignoring_case};
 
 #[derive(Default)]
@@ -61,9 +60,17 @@ const WIDE: u16 = 110;
 
 const NO_EVENTS: &str = "Nothing has happened since the start";
 
-/// Returns an event in one line: time, symbol and text.
-pub fn event_line(context: &Context, event: &Event, width: u16) -> Line<'static> {
-    EventRow::new(event.clone()).line(context, width)
+/// Other pages show a few events, and look through this many recorded ones for each frame.
+const RECENT_EVENTS: usize = 100;
+
+/// Returns the last events of some kind in one line each, the newest first.
+pub fn last_event_lines(
+    context: &Context,
+    (width, count): (u16, u16),
+    is_shown: impl Fn(&Event) -> bool,
+) -> Vec<Line<'static>> {
+    let rows = join_operations(last_events(context, RECENT_EVENTS));
+    rows.iter().filter(|row| is_shown(&row.event)).take(count.into()).map(|row| row.line(context, width)).collect()
 }
 
 /// Draws the last events of some kind, in a panel if there is room for its border.
@@ -71,14 +78,14 @@ pub fn draw_last_events(frame: &mut Frame, area: Rect, context: &Context, is_sho
     let has_border = area.height >= MIN_HEIGHT_WITH_BORDER;
     let block =
         if has_border { panel(context.theme(), "Events".bold()) } else { Block::new().padding(Padding::horizontal(1)) };
-    let (inner, mut events) = (block.inner(area), context.cluster.all_events().peekable());
-    let is_empty = events.peek().is_none();
-    // An operation has two events.
-    let events = events.filter(|event| is_shown(event)).take(usize::from(inner.height) * 2 + 1);
-    let mut rows = join_operations(events.map(std::borrow::Cow::into_owned));
-    let last = incidents(context).iter().rfind(|incident| !incident.is_ongoing).map(heading);
-    rows.extend(last.filter(|event| is_shown(event)).map(EventRow::new));
-    rows.stable_sort_by_key(|row| std::cmp::Reverse(row.event.at.as_second()));
+    let (inner, events) = (block.inner(area), last_events(context, RECENT_EVENTS));
+    let is_empty = events.is_empty();
+    let mut rows = join_operations(events.into_iter().filter(is_shown));
+    // While an incident goes on, its rows are the news. Afterwards, its title is enough.
+    if let Some(last) = incidents(context).iter().rfind(|incident| !incident.is_ongoing) {
+        rows = fold(rows, std::slice::from_ref(last));
+        rows.retain(|row| !matches!(row.place, Place::Within(_)));
+    }
     let line = |row: &EventRow| {
         // A few rows are better spent on several events than on one.
         let may_wrap = has_border && row.end.is_none();

@@ -12,9 +12,9 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Paragraph, Widget};
 use serde_json::json;
 
-use super::events::event_line;
+use super::events::last_event_lines;
 use crate::config::keymap::KeyAction;
-use crate::control::worker::EventKind;
+use crate::control::worker::{Event, EventKind};
 use crate::model::cluster::plural;
 use crate::model::policy::{Decision, Reason, Rule, ScalingAction};
 use crate::tui::export::Records;
@@ -86,11 +86,11 @@ fn problem_list(context: &Context) -> Panel {
 }
 
 fn last_changes(context: &Context, count: u16, width: u16) -> Panel {
-    let events = context.cluster.all_events().filter(|event| match &event.kind {
+    let is_change = |event: &Event| match &event.kind {
         EventKind::OperationStarted { kind, .. } => kind.direction != ScalingAction::NoChange,
         kind => matches!(kind, EventKind::Scaled(_) | EventKind::ServingChanged { .. }),
-    });
-    Panel::new("Last changes", events.take(count.into()).map(|event| event_line(context, &event, width)).collect())
+    };
+    Panel::new("Last changes", last_event_lines(context, (width, count), is_change))
 }
 
 /// Returns the panels below the chart, with their places on a page of any height.

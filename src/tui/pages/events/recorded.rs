@@ -24,6 +24,11 @@ const STEP: u64 = 0b111 << 61;
 
 /// Returns the events of this process and the recorded ones, the newest first.
 pub fn all_events(context: &Context) -> Vec<Event> {
+    last_events(context, usize::MAX)
+}
+
+/// Like [`all_events`], with at most this many recorded ones.
+pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
     let own = context.cluster.all_events().map(Cow::into_owned);
     let Some(replay) = context.recorded.map(|past| &past.replay) else { return own.collect() };
     let starts: Vec<i64> =
@@ -36,7 +41,8 @@ pub fn all_events(context: &Context) -> Vec<Event> {
                 .last()
                 .is_some_and(|start| at - start <= SAME_CHANGE_S)
     };
-    let recorded = number(RECORDED, replay.events.iter().map(|event| (time(event.at), restore(event))));
+    let recorded = &replay.events[replay.events.len().saturating_sub(count)..];
+    let recorded = number(RECORDED, recorded.iter().map(|event| (time(event.at), restore(event))));
     let kept = number(FINAL_LOGS, replay.last_words.iter().map(|words| (time(words.at), describe_kept(words))));
     let mut all: Vec<Event> = own.filter(|event| !is_repeated(event)).chain(recorded).chain(kept).collect();
     all.stable_sort_by_key(|event| Reverse(event.at.as_second()));

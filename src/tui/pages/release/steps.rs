@@ -26,6 +26,7 @@ pub enum Progress {
 const FIRST_STEPS: [&str; 4] = ["snapshot", "booted", "healthy", "trial"];
 
 fn step(theme: &Theme, progress: Progress, name: &str) -> Span<'static> {
+    let name = if (progress, name) == (Progress::Running, FIRST_STEPS[1]) { "booting" } else { name };
     let (symbol, style) = match progress {
         Progress::Done => ("✓", theme.ok),
         Progress::Running => ("●", Style::new().bold()),
