@@ -18,6 +18,9 @@ use crate::model::cluster::GroupId;
 /// The columns of a name at most.
 const MAX_NAME: usize = 20;
 
+/// Below this width, the other parts make room for the keys of the tabs.
+const NARROW: u16 = 90;
+
 /// Where the user is.
 pub struct Location {
     pub tabs: Vec<Tab>,
@@ -37,14 +40,17 @@ enum TabForm {
 
 /// Draws the header. It always shows the latest state, even if the display is paused. Returns true if the tabs have their keys.
 pub fn draw_header(frame: &mut Frame, area: Rect, context: &Context, location: &Location) -> bool {
-    let (cluster, mut mode) = (describe_cluster(context), describe_mode(context));
+    let is_narrow = area.width < NARROW;
+    // The name of the demo's cluster says less than that it is a demo.
+    let is_named_demo = is_narrow && context.state.demo && context.cluster.group.is_none();
+    let (cluster, mut mode) = (describe_cluster(context, is_named_demo), describe_mode(context, is_narrow));
     let room = usize::from(area.width).saturating_sub(cluster.width() + mode.width());
     let width = |tabs: &[(Tab, Line)]| tabs.iter().map(|(_, line)| line.width()).sum::<usize>();
     let mut forms = [TabForm::Spaced, TabForm::Tight, TabForm::WithoutKeys].into_iter();
     let form = forms.find(|form| width(&tabs(context, location, *form)) <= room).unwrap_or(TabForm::Hidden);
     let tabs = tabs(context, location, form);
     let mut room = room.saturating_sub(width(&tabs) + 1);
-    for extra in extras(context, room) {
+    for extra in extras(context, room).skip(is_named_demo.into()) {
         let Some(left) = room.checked_sub(extra.width()) else { break };
         mode.spans.insert(0, extra);
         room = left;
@@ -105,14 +111,15 @@ fn tabs(context: &Context, location: &Location, form: TabForm) -> Vec<(Tab, Line
 }
 
 /// Returns the name of the cluster, its health, and why that may be outdated.
-fn describe_cluster(context: &Context) -> Line<'static> {
+fn describe_cluster(context: &Context, is_named_demo: bool) -> Line<'static> {
     let (theme, cluster, usage) = (context.theme(), context.cluster, &context.state.usage);
     let name = match &cluster.group {
         Some(group) if group.id != GroupId::Account => format!("account / {}", fit(&group.name, MAX_NAME)),
         Some(group) => fit(&group.name, MAX_NAME),
         None => fit(&cluster.spec.name, MAX_NAME),
     };
-    let mut spans = vec![format!(" {name} ").bold().reversed(), " ".into(), Status::of_cluster(cluster).span(theme)];
+    let name = if is_named_demo { badge(" DEMO ", theme.capacity) } else { format!(" {name} ").bold().reversed() };
+    let mut spans = vec![name, " ".into(), Status::of_cluster(cluster).span(theme)];
     if let Some(stale) = stale_for(cluster, context.now) {
         spans.push(Span::styled(format!("  data from {} ago", age(stale)), theme.warning).bold());
     }
@@ -127,7 +134,7 @@ fn badge(text: &'static str, style: Style) -> Span<'static> {
 }
 
 /// Returns whether the screen stands still, and whether the cluster scales.
-fn describe_mode(context: &Context) -> Line<'static> {
+fn describe_mode(context: &Context, is_narrow: bool) -> Line<'static> {
     let (theme, cluster) = (context.theme(), context.cluster);
     let mut spans = Vec::new();
     if context.is_paused {
@@ -144,6 +151,7 @@ fn describe_mode(context: &Context) -> Line<'static> {
         (.., true) => badge(" AUTO ON ", theme.ok),
         (.., false) => match cluster.observation.as_ref().and_then(|seen| seen.scaled_by()) {
             Some(scaler) => Span::styled(format!(" auto on ({})", fit(&scaler.host, MAX_NAME)), theme.ok),
+            None if is_narrow => " auto off".into(),
             None => " auto off here".into(),
         },
     });
