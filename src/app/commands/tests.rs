@@ -141,7 +141,7 @@ fn status_starts_with_the_keys_of_scale_go() {
     assert_eq!(document["clusterMetrics"]["freeMemory"].to_string(), "1200");
     assert_eq!(document["clusterMetrics"]["valid"], true);
     assert_eq!((&document["scaleUp"], &document["scaleDown"]), (&json!(true), &json!(false)));
-    assert!(document["recommendation"].as_str().unwrap().starts_with("2 → 3: Load per vCPU"));
+    assert!(document["recommendation"].as_str().unwrap().starts_with("scale up: 2 → 3: Load per vCPU"));
 }
 
 #[test]

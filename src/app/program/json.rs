@@ -105,12 +105,17 @@ pub fn status(StatusValues { evaluation, spec, policy, usage, command_flags }: S
     cluster.insert("metrics".to_owned(), readings(means.iter().map(|(metric, (r, _))| (*metric, r))));
     let situation = evaluation.situation(spec);
     let next = outlook(decision, situation);
+    // Scripts may look for the action at its start, where it has always been.
+    let recommendation = match decision.action {
+        ScalingAction::NoChange => decision.describe(observation),
+        action => format!("{action}: {}", decision.describe(observation)),
+    };
     json!({
         "dropletMetrics": observation.members.iter().map(droplet).collect::<Vec<_>>(),
         "clusterMetrics": cluster,
         "scaleUp": decision.action == ScalingAction::Up,
         "scaleDown": decision.action == ScalingAction::Down,
-        "recommendation": decision.describe(observation),
+        "recommendation": recommendation,
         "dropletCount": observation.count(),
         "cooldownRemaining": cooldown.map_or(0, seconds_left),
         "nextLimits": next_limits(policy, observation),

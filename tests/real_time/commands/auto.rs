@@ -99,7 +99,10 @@ fn a_target_adds_as_many_clones_as_needed_at_once() {
     let (code, document, err) = run(&cloud.url, &["--config", &path, "auto"]);
     assert_eq!((code, &document["scaleUp"]["success"]), (0, &json!(true)), "{document} {err}");
     let recommendation = document["status"]["recommendation"].as_str().unwrap();
-    assert!(recommendation.starts_with("2 → 5: CPU ") && recommendation.contains("target 40%"), "{recommendation}");
+    assert!(
+        recommendation.starts_with("scale up: 2 → 5: CPU ") && recommendation.contains("target 40%"),
+        "{recommendation}"
+    );
     let mut members = cloud.members();
     members.sort();
     assert_eq!(members, ["base", "web001", "web002", "web003", "web004"]);
