@@ -71,14 +71,16 @@ fn after_the_service_is_killed_the_interface_names_the_program_and_shows_the_las
     let mut pty = fleet.in_terminal(&["--read-only"]);
     pty.expect("web001");
     pty.keys("e");
-    for text in ["web002: convert 95% CPU", "ERROR out of memory", "780 MB", "CPU of each droplet"] {
+    for text in ["convert ran away with the CPU on web002", "ERROR out of memory", "780 MB", "CPU of each droplet"] {
         pty.expect(text);
     }
     let (_, history, _) = fleet.run(&["history", "--details"]);
-    assert!(
-        history.contains("resizing upload 8841") && history.contains("convert") && !history.contains('\x1b'),
-        "{history}"
-    );
+    let end: Vec<&str> = history.lines().skip_while(|line| !line.is_empty()).collect();
+    for text in ["convert ran away with the CPU on web002", "resizing upload 8841"] {
+        assert!(end.join(" ").contains(text), "{text} is not at the end of {history}");
+    }
+    let table = history.lines().take_while(|line| !line.is_empty());
+    assert!(table.map(|line| line.chars().count()).max() <= Some(140) && !history.contains('\x1b'), "{history}");
 }
 
 #[test]

@@ -130,7 +130,7 @@ fn every_machine_sees_a_rejection_and_what_the_base_droplet_serves() {
     std::fs::remove_file(crate::launcher::state_folder(site.home.path()).join("journal.jsonl")).unwrap();
     assert_eq!(site.run("status", 0).document["release"], *progress);
     site.run("status -o text", 0).says("Serving: bad on 1 droplet (base), snap on 1 droplet (web001)");
-    site.run("history -o text", 0).says("bad: fails").says("server errors");
+    site.run("history -o text", 0).says("fails   bad: ").says("server errors");
 }
 
 #[test]

@@ -225,7 +225,7 @@ fn a_dropped_connection_rejects_no_release() {
         fs::remove_file(pipe).unwrap();
         workers.0.refuse_once(LATER);
         workers.0.disconnect(LATER);
-        deploy.expect("new is in use now");
+        deploy.expect("is in use now");
     });
 }
 

@@ -27,7 +27,8 @@ fn its_output_is_only_in_the_journal() {
         .concat();
     assert!(!all.contains("hunter2") && !all.contains("no such tag"), "{all}");
     let details = fleet.run(&["history", "--details"]).1;
-    assert!(details.contains("prepare: with hunter2[2J") && details.contains("prepare: no such tag"), "{details}");
+    let has = |text| details.lines().any(|line| line.contains(" prepare ") && line.contains(text));
+    assert!(has("with hunter2[2J") && has("no such tag"), "{details}");
 }
 
 #[test]

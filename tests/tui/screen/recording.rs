@@ -116,3 +116,20 @@ fn the_report_has_the_events_the_droplets_the_gap_and_the_last_lines() {
         assert!(text.contains(part), "{part} in {text}");
     }
 }
+
+#[test]
+fn the_kept_lines_of_a_deleted_clone_open_without_a_login_and_lead_back_to_its_event() {
+    let mut screen = night(3, (80, 24));
+    screen.keys("j");
+    let before = screen.text();
+    assert_eq!(screen.keys("T"), []);
+    screen.expect("Last log lines of web002");
+    screen.expect("connect() failed");
+    screen.resize(80, 5);
+    let end = screen.text();
+    screen.press(KeyCode::Home);
+    assert_ne!(screen.text(), end);
+    screen.resize(80, 24);
+    screen.press(KeyCode::Esc);
+    assert_eq!(screen.text(), before);
+}
