@@ -1,18 +1,24 @@
-//! Measures the size of a recording with `record = true`, and the time to open a night of it: `cargo bench --bench recording`.
+//! Measures the size of a recording with `record = true`, and the time to open and scroll it: `cargo bench --bench recording`.
 
 #[path = "../tests/recording/cluster.rs"]
 #[expect(dead_code, clippy::unwrap_used, reason = "it belongs to the tests")]
 mod cluster;
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use cluster::{API, HOUR_S, RETENTION, RecordedCluster};
+use crossterm::event::{Event, KeyCode};
 use dropscale::findings::Level;
 use dropscale::live::MAX_STREAMS;
-use dropscale::recording::{LiveRecorder, Playback, RecordedPeriod, RecordingKey, read_live};
+use dropscale::recording::{LiveRecorder, Playback, RecordedPeriod, RecordingKey, find_incidents, read_live};
+use dropscale::tui::fixtures::{self, Fixture};
+use dropscale::tui::{App, RecordedPast};
 use dropscale::worker::PastMetrics;
+use ratatui::Terminal;
+use ratatui::backend::TestBackend;
 
 const START: i64 = 490_000 * HOUR_S;
 const NIGHT_HOURS: i64 = 8;
@@ -37,7 +43,39 @@ fn main() -> io::Result<()> {
             large_time.div_duration_f64(recording_time),
         );
     }
+    let [few, many] = [browse(50)?, browse(5000)?];
+    for (what, index) in [("opening", 0), ("a step in", 1)] {
+        let ratio = many[index].div_duration_f64(few[index]);
+        println!("{what} a week with 5,000 events: {ratio:.1} × one with 50 ({:.1?})", few[index]);
+    }
     Ok(())
+}
+
+/// Returns how long the Events tab takes to open a week with this many events, and to move to the next one.
+fn browse(events: i64) -> io::Result<[Duration; 2]> {
+    const STEPS: u32 = 40;
+    let (folder, week_s, now) = (tempfile::tempdir()?, 167 * HOUR_S, fixtures::now());
+    let mut cluster = RecordedCluster::new(10, now.as_second() - week_s, folder.path(), "bench", RETENTION);
+    for number in 0..events {
+        cluster.report(Level::Warning, &format!("event {number}"));
+        cluster.pass(week_s / events);
+    }
+    let (state, mut recording) = (Arc::new(Fixture::new(10).build()), RecordedPeriod::default());
+    let Ok(mut terminal) = Terminal::new(TestBackend::new(200, 60));
+    let started = Instant::now();
+    recording.read(folder.path(), RecordingKey::new(API, "web", None), [0, i64::MAX])?;
+    let replay = Arc::new(Playback::new(&recording, &state.clusters[0].history, ""));
+    let incidents = Arc::new(find_incidents(&recording, &replay, &state.clusters[0].policy, now));
+    let mut app = App::new(state, fixtures::options());
+    app.set_past(RecordedPast { replay, incidents, ..RecordedPast::default() });
+    let mut press = |key| {
+        app.handle_event(&Event::Key(KeyCode::Char(key).into()));
+        let Ok(_) = terminal.draw(|frame| app.draw(frame));
+    };
+    press('e');
+    let (opening, started) = (started.elapsed(), Instant::now());
+    (0..STEPS).for_each(|_| press('j'));
+    Ok([opening, started.elapsed() / STEPS])
 }
 
 /// Returns the best time of some tries.
