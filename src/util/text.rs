@@ -84,12 +84,11 @@ pub fn wrap_words(text: &str, width: usize) -> Vec<String> {
     let (mut lines, mut used) = (Vec::<String>::new(), 0);
     for word in text.split(' ') {
         used += word.width() + 1;
-        match lines.last_mut().filter(|_| used <= width.saturating_add(1)) {
-            Some(line) => line.extend([" ", word]),
-            None => {
-                used = word.width() + 1;
-                lines.push(word.to_owned());
-            }
+        if let Some(line) = lines.last_mut().filter(|_| used <= width.saturating_add(1)) {
+            line.extend([" ", word]);
+        } else {
+            used = word.width() + 1;
+            lines.push(word.to_owned());
         }
     }
     lines

@@ -79,7 +79,7 @@ struct Alert {
 /// The events of a cluster that are going on or were reported recently.
 #[derive(Default)]
 pub struct Alerts {
-    alerts: BTreeMap<AlertKey, Alert>,
+    known: BTreeMap<AlertKey, Alert>,
     updated_at: Timestamp,
     /// Since when some problem of an incident has been open.
     incident_since: Option<Timestamp>,
@@ -89,21 +89,21 @@ impl Alerts {
     /// Returns what is new. Call it every few seconds.
     pub fn update(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Notification> {
         let updated_at = std::mem::replace(&mut self.updated_at, now);
-        for (key, alert) in &mut self.alerts {
+        for (key, alert) in &mut self.known {
             if alert.last_seen == updated_at && may_continue(*key, cluster) {
                 alert.last_seen = now;
             }
         }
         for (key, text) in current(cluster) {
             let new = Alert { since: now, last_seen: now, text: String::new(), notified_at: None, is_open: false };
-            let alert = self.alerts.entry(key).or_insert(new);
+            let alert = self.known.entry(key).or_insert(new);
             if elapsed(alert.last_seen, now) >= CALM {
                 alert.since = now;
             }
             (alert.last_seen, alert.text) = (now, text);
         }
         let (mut started, mut ended) = (BTreeMap::<_, Vec<String>>::new(), BTreeMap::<_, Vec<(&str, String)>>::new());
-        for ((event, droplet), alert) in &mut self.alerts {
+        for ((event, droplet), alert) in &mut self.known {
             if alert.is_new(*event, now) {
                 (alert.notified_at, alert.is_open) = (Some(now), true);
                 started.entry(*event).or_default().push(alert.text.clone());
@@ -119,7 +119,7 @@ impl Alerts {
                 ended.entry(*event).or_default().push((how, alert.text.clone()));
             }
         }
-        self.alerts.retain(|_, alert| alert.is_open || elapsed(alert.last_seen, now) < MIN_INTERVAL);
+        self.known.retain(|_, alert| alert.is_open || elapsed(alert.last_seen, now) < MIN_INTERVAL);
         let notification =
             |event, resolved, text: String| Notification::new(&cluster.spec.name, event, resolved, &text, now);
         let started = started.iter().map(|(event, texts)| notification(*event, None, short_list(texts, String::clone)));
@@ -133,7 +133,7 @@ impl Alerts {
     fn mark_end_of_incident(&mut self, notifications: &mut [Notification], now: Timestamp) {
         let is_of_incident =
             |event| matches!(event, NotifyEvent::ServerErrors | NotifyEvent::DropletFailing | NotifyEvent::AtMaximum);
-        if self.alerts.iter().any(|((event, _), alert)| alert.is_open && is_of_incident(*event)) {
+        if self.known.iter().any(|((event, _), alert)| alert.is_open && is_of_incident(*event)) {
             self.incident_since.get_or_insert(now);
         } else if let Some(last) = notifications.iter_mut().rfind(|it| it.resolved.is_some_and(is_of_incident)) {
             last.ends_incident = self.incident_since.take();
@@ -397,7 +397,7 @@ mod tests {
 
     #[test]
     fn only_the_end_of_the_last_problem_ends_an_incident() {
-        let (mut alerts, at) = (Alerts::default(), |minute: u64| now() + Duration::from_mins(minute));
+        let (mut alerts, at) = (Alerts::default(), |minute: u64| now() + Duration::from_secs(minute * 60));
         let state = |minute| {
             let mut state = cluster(Fixture::new(3).max(3).load(if minute < 20 { 0.95 } else { 0.46 }));
             let off = Finding::for_droplet(FindingKind::Off, &Droplet::example(7, "web007"), true);

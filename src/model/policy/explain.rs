@@ -39,8 +39,8 @@ impl fmt::Display for Explanation {
 
 /// Returns the first text that fits, or else the start of the last one.
 pub(super) fn first_fitting<const N: usize>(texts: [String; N]) -> String {
-    let text = texts.iter().find(|text| text.width() <= CAUSE_WIDTH).or(texts.last());
-    text.map(|text| fit(text, CAUSE_WIDTH)).unwrap_or_default()
+    let text = texts.into_iter().reduce(|text, next| if text.width() <= CAUSE_WIDTH { text } else { next });
+    text.map(|text| fit(&text, CAUSE_WIDTH)).unwrap_or_default()
 }
 
 impl Decision {
@@ -121,14 +121,14 @@ impl Decision {
         };
         // One that has been off for long does not explain a higher load.
         let is_cause = |loss: &Loss| is_load_same || *loss == Loss::Failed;
-        let lost = observation.members.iter().filter_map(|member| Some((member, loss(member).filter(is_cause)?)));
-        let lost: Vec<(&Member, Loss)> = lost.collect();
-        let (_, loss) = *lost.first()?;
-        if self.wanted != ScalingAction::Up || needed > self.current + lost.len() {
+        let missing = observation.members.iter().filter_map(|member| Some((member, loss(member).filter(is_cause)?)));
+        let missing: Vec<(&Member, Loss)> = missing.collect();
+        let (_, loss) = *missing.first()?;
+        if self.wanted != ScalingAction::Up || needed > self.current + missing.len() {
             return None;
         }
-        let loss = if lost.iter().all(|(_, other)| *other == loss) { loss } else { Loss::Various };
-        let names: Vec<&str> = lost.iter().map(|(member, _)| member.droplet.name.as_str()).collect();
+        let loss = if missing.iter().all(|(_, other)| *other == loss) { loss } else { Loss::Various };
+        let names: Vec<&str> = missing.iter().map(|(member, _)| member.droplet.name.as_str()).collect();
         let recorded = RecordedReason::loss(&names, loss);
         Some((first_fitting([format!("{recorded}, {effect}"), recorded.to_string()]), recorded))
     }

@@ -24,6 +24,8 @@ const MAX_LANES: u16 = 13;
 
 /// The columns of the names beside the charts.
 const MIN_LABEL: u16 = 9;
+const DAY: Duration = Duration::from_secs(24 * 3600);
+
 const MIN_TIME_DISTANCE: u16 = 14;
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -117,7 +119,7 @@ impl Timeline {
         let format =
             |at: Timestamp, format| at.to_zoned_datetime(context.options.zone.clone()).strftime(format).to_string();
         match period.end.checked_sub(period.range).ok().filter(|_| self.end.is_some()) {
-            Some(start) if period.range < Duration::from_hours(24) => {
+            Some(start) if period.range < DAY => {
                 format!("{} to {}", format(start, "%a %H:%M"), format(period.end, "%H:%M"))
             }
             Some(start) => format!("{} to {}", format(start, "%a %-d %b"), format(period.end, "%a %-d %b")),
@@ -170,7 +172,7 @@ impl Timeline {
     /// Draws the cursor and the times in the lower border, and makes the columns clickable.
     fn draw_times(&self, frame: &mut Frame, values: Rect, context: &Context) {
         let (theme, period) = (context.theme(), self.period(context));
-        let format = if period.range > Duration::from_hours(24) { "%a %H:%M" } else { "%H:%M" };
+        let format = if period.range > DAY { "%a %H:%M" } else { "%H:%M" };
         let time = |at: Timestamp| at.to_zoned_datetime(context.options.zone.clone()).strftime(format).to_string();
         let x_of = |at| Some(values.x + u16::try_from(period.column_of(at, self.columns)?).ok()?);
         if let Some((at, x)) = self.cursor.and_then(|at| Some((at, x_of(at)?))) {
@@ -181,13 +183,13 @@ impl Timeline {
                 }
                 cell.set_style(Style::reset());
             }
-            draw_time(frame, values, x, Span::styled(format!(" {} ", time(at)), theme.selected).bold());
+            draw_time(frame, values, x, &Span::styled(format!(" {} ", time(at)), theme.selected).bold());
         }
         if self.end.is_none() {
-            draw_time(frame, values, values.right(), Span::styled(" now ", theme.label));
+            draw_time(frame, values, values.right(), &Span::styled(" now ", theme.label));
         }
         for at in period.ticks((values.width / MIN_TIME_DISTANCE).max(3).into(), &context.options.zone) {
-            x_of(at).inspect(|x| draw_time(frame, values, *x, Span::styled(format!(" {} ", time(at)), theme.label)));
+            x_of(at).inspect(|x| draw_time(frame, values, *x, &Span::styled(format!(" {} ", time(at)), theme.label)));
         }
         for (index, column) in values.columns().enumerate() {
             period.start_of(index, self.columns).inspect(|at| context.target(column, Target::Time(*at)));
@@ -200,12 +202,12 @@ fn rows(count: usize) -> u16 {
 }
 
 /// Writes a text into the border below a column, unless another one is in the way.
-fn draw_time(frame: &mut Frame, values: Rect, x: u16, text: Span) {
+fn draw_time(frame: &mut Frame, values: Rect, x: u16, text: &Span) {
     let (width, y, buffer) = (rows(text.width()), values.bottom(), frame.buffer_mut());
     let x = x.saturating_sub(width / 2).min(values.right().saturating_sub(width)).max(1);
     if (x - 1..=x + width).all(|x| buffer.cell((x, y)).is_some_and(|cell| cell.symbol() == "─")) {
         buffer.set_style(Rect { x, y, width, height: 1 }, Style::reset());
-        buffer.set_span(x, y, &text, width);
+        buffer.set_span(x, y, text, width);
     }
 }
 

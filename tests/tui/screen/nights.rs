@@ -116,7 +116,9 @@ impl Night {
     async fn change(&self, name: &str, minutes: u32, change: impl Fn(&mut World, u64)) {
         self.world.with(|world| {
             let ids: Vec<u64> = world.droplets().filter(|it| it.name.starts_with(name)).map(|it| it.id).collect();
-            ids.into_iter().for_each(|id| change(world, id));
+            for id in ids {
+                change(world, id);
+            }
         });
         self.pass(minutes).await;
     }

@@ -45,7 +45,7 @@ pub fn length(seconds: i64) -> String {
     match usize::try_from(seconds).unwrap_or(0) {
         seconds @ ..90 => plural(seconds.max(1), "second"),
         seconds @ ..7200 => plural((seconds + 30) / 60, "minute"),
-        seconds => format_duration(Duration::from_mins(seconds as u64 / 60)),
+        seconds => format_duration(Duration::from_secs(seconds as u64 / 60 * 60)),
     }
 }
 

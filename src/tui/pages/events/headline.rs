@@ -33,7 +33,7 @@ pub fn headline(context: &Context, incident: Option<&Incident>) -> Option<Line<'
             "The recording starts then, and shows no lasting errors and no failed droplet.".to_owned(),
         )
     } else {
-        let (gap, count) = (Duration::from_mins(gap_s.unsigned_abs() / 60), past.replay.covered.len() - 1);
+        let (gap, count) = (Duration::from_secs(gap_s.unsigned_abs() / 60 * 60), past.replay.covered.len() - 1);
         let story = format!(
             "But the recording has {}, {} in all, about which it tells nothing.",
             plural(count, "gap"),

@@ -134,9 +134,8 @@ impl Comparison<'_> {
         let time = match self.record.minutes {
             _ if left > 0 => Some(format!("about {} left", format_duration(per_step.saturating_mul(left)))),
             Some(0) => Some("<1m in all".to_owned()),
-            minutes => {
-                minutes.map(|it| format!("{} in all", format_duration(std::time::Duration::from_mins(it.into()))))
-            }
+            minutes => minutes
+                .map(|it| format!("{} in all", format_duration(std::time::Duration::from_secs(u64::from(it) * 60)))),
         };
         steps.extend(time.map(|time| Span::styled(time, theme.label)));
         steps.into()

@@ -119,7 +119,8 @@ pub fn panel(context: &Context, decision: &Decision, width: u16) -> Panel {
     let (theme, rows) = (context.theme(), rows(context, decision));
     let widest = |width: fn(&Row) -> usize| rows.iter().map(width).max().unwrap_or(0);
     let (labels, details) = (widest(|row| row.label.width()).min(MAX_LABEL), widest(|row| row.detail.width()));
-    let (room, most) = (usize::from(width).saturating_sub(labels + details + 4), widest(|row| row.droplets()));
+    let room = usize::from(width).saturating_sub(labels + details + 4);
+    let most = rows.iter().map(Row::droplets).max().unwrap_or(0);
     let line = |(index, row): (usize, &Row)| {
         let is_decisive = index == 0 && most > 0;
         let end = match &row.demand {
