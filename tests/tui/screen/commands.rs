@@ -164,15 +164,15 @@ fn advice_names_what_works_here() {
 }
 
 #[test]
-fn the_help_starts_with_a_summary_and_its_list_with_the_keys_of_the_page() {
+fn the_help_starts_with_the_keys_of_the_page_and_leads_to_all_keys() {
     let mut screen = Screen::with(Fixture::new(3).build(), fixtures::options(), (80, 24));
     screen.keys("R?");
+    screen.expect("This page");
     screen.expect("N      Release a snapshot");
+    screen.expect_absent("Show the overview");
     screen.press(KeyCode::Down);
-    let text = screen.text();
-    let places =
-        ["This page", "N          New release", "< >        Tabs", "Show the overview"].map(|it| text.find(it));
-    assert!(places[0].is_some() && places.is_sorted(), "{text}");
+    screen.expect("All keys");
+    screen.expect("i          Show the overview");
 }
 
 #[test]

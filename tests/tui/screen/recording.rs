@@ -25,7 +25,8 @@ fn night(droplets: usize, size: (u16, u16)) -> Screen {
     cluster.pass(1200);
     let mut recording = read(folder.path());
     let log = ["resizing upload 8841 (212 MB)", "Out of memory: Killed process 811", "error: <b>connect() failed</b>"];
-    let log = log.map(|text| format!("2025-11-24T11:37:55+0000 {name} shop[811]: {text}")).into();
+    let log = (1..=12).map(|page| format!("GET /page/{page} 200")).chain(log.map(str::to_owned));
+    let log = log.map(|text| format!("2025-11-24T11:37:55+0000 {name} shop[811]: {text}")).collect();
     recording.last_words.push(LastWords {
         base: None,
         at: now - 1325,
@@ -125,10 +126,10 @@ fn the_kept_lines_of_a_deleted_clone_open_without_a_login_and_lead_back_to_its_e
     assert_eq!(screen.keys("T"), []);
     screen.expect("Last log lines of web002");
     screen.expect("connect() failed");
-    screen.resize(80, 5);
-    let end = screen.text();
+    screen.resize(80, 12);
+    screen.expect_absent("GET /page/1 200");
     screen.press(KeyCode::Home);
-    assert_ne!(screen.text(), end);
+    screen.expect("GET /page/1 200");
     screen.resize(80, 24);
     screen.press(KeyCode::Esc);
     assert_eq!(screen.text(), before);
