@@ -236,7 +236,7 @@ async fn a_gap() {
     night.change("web002", 20, |world, id| world.set_errors(id, false)).await;
     night.start_service("second");
     night.pass(6).await;
-    night.check("gap").await.expect("Nothing was recorded at that time");
+    night.check("gap").await.expect("dropscale was not recording at that time");
 }
 
 #[test]

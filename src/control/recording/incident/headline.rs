@@ -38,7 +38,7 @@ pub fn headline(evidence: &Evidence, group: &Group, response: &Response) -> (Lev
     let unrecorded_s = evidence.playback.unrecorded_s(group.period());
     let mut sentences = in_order(&clauses, at, evidence.step_s);
     if unrecorded_s > 0 && unrecorded_s >= group.end - group.first.start {
-        sentences.push("Nothing was recorded at that time".to_owned());
+        sentences.push("dropscale was not recording at that time".to_owned());
     } else {
         let is_known = unrecorded_s < evidence.step_s;
         if clauses.is_empty() && level == Level::Error && is_known {
