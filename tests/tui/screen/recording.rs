@@ -127,6 +127,7 @@ fn the_kept_lines_of_a_deleted_clone_open_without_a_login_and_lead_back_to_its_e
     screen.expect("Last log lines of web002");
     screen.expect("connect() failed");
     screen.resize(80, 12);
+    screen.press(KeyCode::End);
     screen.expect_absent("GET /page/1 200");
     screen.press(KeyCode::Home);
     screen.expect("GET /page/1 200");
