@@ -4,7 +4,7 @@ use super::result::OperationError;
 use super::run::DropletWork;
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{
-    Backoff, DropletId, Observation, Release, ReleaseRecord, elapsed, parse_releasing, parse_replaces,
+    Backoff, DropletId, Observation, Release, ReleaseRecord, SnapshotProof, elapsed, parse_releasing, parse_replaces,
 };
 use crate::model::policy::Refusal;
 use crate::util::sort::Sort;
@@ -69,6 +69,9 @@ pub async fn end_release(work: &DropletWork<'_>, observation: &Observation) -> R
     let spec = &work.run.spec;
     let mut tags = delete_abandoned(work, observation).await?;
     unpair(work, observation, |_, _| true).await?;
+    for tag in tags.iter().filter(|tag| is_proof_of_nothing(&tag.name, observation, &spec.clone_prefix)) {
+        work.run.attempt(work.run.cloud.delete_tag(&tag.name)).await;
+    }
     // The last one says that there is something to delete.
     let is_running = |tag: &AccountTag| parse_releasing(&spec.clone_prefix, &tag.name).is_some();
     tags.retain(|tag| is_running(tag) || Backoff::parse(&spec.release_prefix(), &tag.name).is_some());
@@ -77,6 +80,13 @@ pub async fn end_release(work: &DropletWork<'_>, observation: &Observation) -> R
         work.change(|| work.run.cloud.delete_tag(&tag.name)).await?;
     }
     Ok(())
+}
+
+/// Returns true for the proof of a snapshot that is gone. A list that has a later snapshot cannot be too old to show it.
+fn is_proof_of_nothing(tag: &str, observation: &Observation, prefix: &str) -> bool {
+    SnapshotProof::parse(prefix, tag).is_some_and(|proof| {
+        observation.image(proof.image).is_none() && observation.snapshots.iter().any(|image| image.id > proof.image)
+    })
 }
 
 /// Deletes the tags that pair a new droplet with an old one, if `is_wanted` accepts the two.

@@ -39,6 +39,7 @@ pub use metrics::series::{LabelledSeries, Sample, Series};
 pub use name::{PrefixError, check_prefix, clone_number, free_clone_names};
 pub use observation::{MAX_NEW_DROPLETS, Observation};
 pub use problem::Problem;
+pub(crate) use releases::proof::SnapshotProof;
 pub use releases::record::{ReleaseKind, ReleaseRecord};
 pub use releases::release::{
     Release, ReleaseState, Trial, Version, parse_releasing, parse_replaces, releasing_tag, replaces_tag,

@@ -4,10 +4,10 @@ use crate::control::scaling::plan::{PlanContext, UPGRADE_OTHERS, format_price};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::Run;
 use crate::control::scaling::{Change, OperationKind, Phase, Plan, host_name, release_tags};
-use crate::io::cloud::ApiRequest;
+use crate::io::cloud::{ApiRequest, DynCloud};
 use crate::model::cluster::{
-    Member, Observation, Release, ReleaseKind, ReleaseRecord, Role, Verdict, deploying_tag, format_duration, plural,
-    renewing_tag, short_list,
+    Member, Observation, Release, ReleaseKind, ReleaseRecord, Role, SnapshotProof, Verdict, deploying_tag,
+    format_duration, plural, renewing_tag, short_list,
 };
 use crate::model::policy::{NotReleased, Refusal, ScalingAction};
 use crate::model::release::{
@@ -243,6 +243,11 @@ impl Run {
             let is_new = !rollout.is_continued_from(observation);
             let host = if is_new { host_name() } else { rollout.record.host.clone() };
             let record = ReleaseRecord { host, ..rollout.record.clone() };
+            if deployment.is_fresh && is_new {
+                // Without it, the snapshot is only never deleted.
+                let proof = SnapshotProof::new(base.droplet.id, deployment.version().image, &deployment.snapshot);
+                self.attempt(self.cloud.create_tag(&proof.tag(&self.spec.clone_prefix))).await;
+            }
             // Earlier versions of dropscale must stop before they see clones of another version.
             work.tag(&running_tag(&rollout), base.droplet.id).await?;
             let number = release_tags::write_release(work, rollout.release, &record, observation).await?;

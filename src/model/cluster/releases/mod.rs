@@ -1,5 +1,6 @@
 //! Which version the clones run, and what is recorded about a release. The steps of a release are in the module `release`.
 
+pub(super) mod proof;
 pub(super) mod record;
 mod rejection;
 pub(super) mod release;

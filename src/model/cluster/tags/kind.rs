@@ -47,6 +47,7 @@ pub(crate) enum Carrier {
     Clone,
     BaseOrClone,
     Any,
+    None,
 }
 
 /// Who may remove a tag.
@@ -107,6 +108,7 @@ impl TagKind {
             Carrier::Clone => "clone",
             Carrier::BaseOrClone => "base, clone",
             Carrier::Any => "any",
+            Carrier::None => "none",
         };
         let removers = self.removers.iter().map(|remover| match remover {
             Remover::Person => "you",

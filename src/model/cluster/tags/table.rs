@@ -8,7 +8,8 @@ use super::preparation;
 use super::tag::TagValue;
 use crate::model::cluster::releases::release::{replaces_from_fields, running_from_fields};
 use crate::model::cluster::{
-    Backoff, Lock, Marker, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord, TemporaryLimits,
+    Backoff, Lock, Marker, OperationTag, Pause, Presence, Release, ReleaseRecord, ScalingRecord, SnapshotProof,
+    TemporaryLimits,
 };
 
 /// The start of the tag by which a load balancer from `init` selects droplets. The cluster's tag follows.
@@ -428,5 +429,16 @@ const RECORDS: &[TagKind] = &[
         end: "after 20 newer ones",
         removers: &[Remover::Undo],
         signs: &[Sign::Managed, Sign::Lasting],
+    },
+    TagKind {
+        start: "dropscale-snapshot:",
+        scope: TagScope::Prefix,
+        fields: "<droplet ID>:<snapshot ID>:<checksum of its name>",
+        read: |fields| SnapshotProof::from_fields(fields).map(TagValue::SnapshotProof),
+        carrier: Carrier::None,
+        meaning: "`deploy` took this snapshot, so `release.keep_snapshots` may delete it",
+        end: "with the first release after the snapshot is gone",
+        removers: &[Remover::Person, Remover::Undo],
+        signs: &[],
     },
 ];

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::kind::{Remover, Sign, TagKind, TagScope};
 use crate::model::cluster::{
     Backoff, ClusterSpec, DropletId, Lock, Marker, OperationTag, Pause, Presence, Release, ReleaseRecord,
-    ScalingRecord, TemporaryLimits,
+    ScalingRecord, SnapshotProof, TemporaryLimits,
 };
 
 /// The start of the tags that stop a version that cannot read them.
@@ -56,6 +56,7 @@ pub(crate) enum TagValue<'a> {
     Replaces(DropletId, Timestamp),
     ScalingRecord(ScalingRecord),
     ReleaseRecord(ReleaseRecord),
+    SnapshotProof(SnapshotProof),
 }
 
 /// The time from which the clean-up counts.
@@ -124,7 +125,8 @@ impl TagValue<'_> {
             | Self::Preparation(_)
             | Self::Release(_)
             | Self::ScalingRecord(_)
-            | Self::ReleaseRecord(_) => None,
+            | Self::ReleaseRecord(_)
+            | Self::SnapshotProof(_) => None,
         }
     }
 }

@@ -130,6 +130,7 @@ fn examples(prefix: &str) -> Vec<String> {
         Presence::new(at, true, (2, 12), "bastion").tag(prefix),
         ScalingRecord::new(at, (3, 6), RecordedReason::word("manual"), "bastion").tag(prefix),
         ReleaseRecord::implied(&release, at).tag(prefix),
+        SnapshotProof::new(DropletId(7), 2, "web-1").tag(prefix),
     ]
 }
 
@@ -166,6 +167,7 @@ fn what_is_written_for_each_row_is_valid_and_is_read_back() {
             TagValue::Replaces(droplet, at) => replaces_tag(droplet, at),
             TagValue::ScalingRecord(record) => record.tag(prefix),
             TagValue::ReleaseRecord(record) => record.tag(prefix),
+            TagValue::SnapshotProof(proof) => proof.tag(prefix),
         };
         assert_eq!(&written, text);
     }
