@@ -10,7 +10,7 @@ use super::convert::{to_droplet, to_droplet_action, to_image, to_invoice_item, t
 use super::{ApiError, ApiFault, SharedWorld, State, World, droplet, size, world};
 use crate::io::cloud::{
     Account, ActionId, Clock, Cloud, CloudError, CloudErrorKind, DropletAction, NewDroplet, NewLoadBalancer,
-    RebootMethod, RecentRequests, Result, ServerClock, TagSummary, Usage, Window,
+    RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing, TagSummary, Usage, Window,
 };
 use crate::io::hook::{Hooks, Processes};
 use crate::model::cluster::{
@@ -253,6 +253,15 @@ impl Cloud for SimulatedCloud {
             Ok(world.images().iter().map(listed).collect())
         })
         .await
+    }
+
+    async fn billed_snapshots(&self) -> Result<SnapshotListing> {
+        let images = self.snapshots().await?;
+        Ok(SnapshotListing { sizes_gb: images.iter().map(|image| (image.id, world::SNAPSHOT_GB)).collect(), images })
+    }
+
+    async fn delete_snapshot(&self, id: u64) -> Result<()> {
+        ignore_not_found(self.call("DELETE", format!("/v2/snapshots/{id}"), |world| world.remove_snapshot(id)).await)
     }
 
     async fn sizes(&self) -> Result<Vec<Size>> {

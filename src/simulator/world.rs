@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use images::{Flaw, Image};
+pub use images::{Flaw, Image, SNAPSHOT_GB};
 pub use invoice::Charge;
 
 use super::balancer::Balancer;

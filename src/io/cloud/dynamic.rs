@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::{
     Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer, RebootMethod, RecentRequests,
-    Result, ServerClock, TagSummary, Usage, Window,
+    Result, ServerClock, SnapshotListing, TagSummary, Usage, Window,
 };
 use crate::model::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer, LoadBalancerId,
@@ -69,6 +69,8 @@ requests! {
     action(droplet: DropletId, action: ActionId) -> DropletAction;
     actions(droplet: DropletId) -> Vec<DropletAction>;
     snapshots() -> Vec<Image>;
+    billed_snapshots() -> SnapshotListing;
+    delete_snapshot(id: u64) -> ();
     private_images() -> Vec<Image>;
     sizes() -> Vec<Size>;
     load_balancers() -> Vec<LoadBalancer>;
@@ -78,6 +80,7 @@ requests! {
     detach(id: &'a LoadBalancerId, droplets: &'a [DropletId]) -> ();
     pool_members() -> Vec<DropletId>;
     pools() -> Vec<Pool>;
+    pool_images() -> Vec<String>;
     pool_history(pool: &'a str) -> Vec<PoolEvent>;
     firewalls() -> Vec<Firewall>;
     assign_to_project(project: &'a str, id: DropletId) -> ();

@@ -27,7 +27,7 @@ pub use types::{
     Account, ActionId, ActionStatus, DropletAction, NewDroplet, NewLoadBalancer, SshKey, TagSummary, Usage, Window,
 };
 #[doc(hidden)]
-pub use types::{DropletListing, RebootMethod};
+pub use types::{DropletListing, RebootMethod, SnapshotListing};
 
 use crate::io::hook::{Hooks, Processes};
 use crate::model::cluster::{
@@ -44,6 +44,11 @@ const NEW_TAG_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The result of a call to the cloud.
 pub type Result<T> = std::result::Result<T, CloudError>;
+
+fn unsupported<T>(request: &ApiRequest) -> std::future::Ready<Result<T>> {
+    let (request, message) = (request.to_string(), "it is not supported".to_owned());
+    std::future::ready(Err(CloudError { kind: CloudErrorKind::Rejected, request, status: None, message }))
+}
 
 /// An account with droplets, load balancers, tags and metrics.
 ///
@@ -91,8 +96,7 @@ pub trait Cloud: Send + Sync + 'static {
     /// [`Self::actions`].
     #[doc(hidden)]
     fn reboot(&self, id: DropletId, method: RebootMethod) -> impl Future<Output = Result<ActionId>> + Send {
-        let (request, message) = (ApiRequest::reboot(id, method).to_string(), "it is not supported".to_owned());
-        std::future::ready(Err(CloudError { kind: CloudErrorKind::Rejected, request, status: None, message }))
+        unsupported(&ApiRequest::reboot(id, method))
     }
 
     /// Starts a snapshot of a droplet. After an error with [`CloudError::may_have_succeeded`], look for it in
@@ -106,6 +110,18 @@ pub trait Cloud: Send + Sync + 'static {
 
     /// Returns all droplet snapshots.
     fn snapshots(&self) -> impl Future<Output = Result<Vec<Image>>> + Send;
+
+    /// Like [`Self::snapshots`], with the sizes that are billed.
+    #[doc(hidden)]
+    fn billed_snapshots(&self) -> impl Future<Output = Result<SnapshotListing>> + Send {
+        async { Ok(SnapshotListing { images: self.snapshots().await?, ..SnapshotListing::default() }) }
+    }
+
+    /// Deletes a snapshot for good. Succeeds if it is already gone.
+    #[doc(hidden)]
+    fn delete_snapshot(&self, id: u64) -> impl Future<Output = Result<()>> + Send {
+        unsupported(&ApiRequest::delete_snapshot(id))
+    }
 
     fn private_images(&self) -> impl Future<Output = Result<Vec<Image>>> + Send;
 
@@ -136,6 +152,12 @@ pub trait Cloud: Send + Sync + 'static {
 
     /// Returns all Autoscale Pools with their droplets. A cloud without this service has none.
     fn pools(&self) -> impl Future<Output = Result<Vec<Pool>>> + Send {
+        async { Ok(Vec::new()) }
+    }
+
+    /// Returns the image in the template of each Autoscale Pool, by ID or by name.
+    #[doc(hidden)]
+    fn pool_images(&self) -> impl Future<Output = Result<Vec<String>>> + Send {
         async { Ok(Vec::new()) }
     }
 

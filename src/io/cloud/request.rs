@@ -89,6 +89,11 @@ impl ApiRequest {
         Self::droplet_action(droplet, "image:create", json!({ "type": "snapshot", "name": name }))
     }
 
+    /// It also needs `image:delete`.
+    pub(crate) fn delete_snapshot(id: u64) -> Self {
+        Self::delete(&["snapshots", &id.to_string()], "snapshot:delete")
+    }
+
     fn droplet_action(droplet: impl Display, scope: &'static str, body: Value) -> Self {
         Self::post(&["droplets", &droplet.to_string(), "actions"], scope, body).not_idempotent()
     }

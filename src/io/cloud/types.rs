@@ -188,6 +188,14 @@ pub struct Window {
     pub end: Timestamp,
 }
 
+/// The droplet snapshots of an account.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct SnapshotListing {
+    pub images: Vec<crate::model::cluster::Image>,
+    /// By the ID of the image, as far as they are known.
+    pub sizes_gb: std::collections::BTreeMap<u64, f64>,
+}
+
 /// The state of DigitalOcean's request limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Usage {

@@ -8,7 +8,7 @@ use crate::model::cluster::{Firewall, Metric, Pool, PoolEvent};
 use crate::simulator::balancer::PROJECT;
 use crate::simulator::droplet::NETMASK;
 use crate::simulator::size::SIZES;
-use crate::simulator::world::{Charge, DISTRIBUTION, POOL_TAG};
+use crate::simulator::world::{Charge, DISTRIBUTION, POOL_TAG, SNAPSHOT_GB};
 use crate::simulator::{Action, Balancer, Droplet, Image, Size, TEAM_ID, World};
 
 /// Formats a time with whole seconds.
@@ -56,7 +56,7 @@ pub fn image(image: &Image) -> Value {
     json!({
         "id": image.id, "name": image.name, "distribution": DISTRIBUTION, "slug": null, "public": false,
         "regions": [image.region], "created_at": time(image.created_at_ms), "min_disk_size": image.min_disk_gib,
-        "type": "snapshot", "size_gigabytes": 2.36, "description": "", "tags": [], "status": "available",
+        "type": "snapshot", "size_gigabytes": SNAPSHOT_GB, "description": "", "tags": [], "status": "available",
         "error_message": "",
     })
 }
@@ -65,7 +65,7 @@ pub fn snapshot(image: &Image) -> Value {
     json!({
         "id": image.id.to_string(), "name": image.name, "created_at": time(image.created_at_ms),
         "regions": [image.region], "resource_id": image.droplet.to_string(), "resource_type": "droplet",
-        "min_disk_size": image.min_disk_gib, "size_gigabytes": 2.36, "tags": [],
+        "min_disk_size": image.min_disk_gib, "size_gigabytes": SNAPSHOT_GB, "tags": [],
     })
 }
 

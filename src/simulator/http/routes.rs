@@ -67,6 +67,7 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
         }
         ("GET", ["actions", id]) => ok(json!({ "action": documents::action(world.action(parse_id(id)?)?, world) })),
         ("GET", ["snapshots"]) => request.page("snapshots", world.images(), documents::snapshot),
+        ("DELETE", ["snapshots", id]) => world.remove_snapshot(parse_id(id)?).map(|()| NO_CONTENT),
         ("GET", ["sizes"]) => request.page("sizes", &SIZES, |size| documents::size(*size, &region)),
         ("GET", ["images"]) => request.page("images", world.images(), documents::image),
         ("GET", ["load_balancers"]) => {

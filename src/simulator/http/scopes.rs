@@ -37,6 +37,7 @@ fn for_operation(request: &Request) -> &'static [&'static str] {
         ("POST", ["droplets", _, "actions"]) => &["droplet:update"],
         (_, ["droplets", ..]) => &["droplet:read"],
         (_, ["actions", ..]) => &["actions:read"],
+        ("DELETE", ["snapshots", _]) => &["snapshot:delete", "image:delete"],
         (_, ["snapshots", ..]) => &["snapshot:read"],
         (_, ["images", ..]) => &["image:read"],
         ("POST", ["load_balancers"]) => &["load_balancer:create"],

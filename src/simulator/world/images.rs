@@ -6,6 +6,9 @@ use super::{Action, World, ms};
 use crate::simulator::ApiError;
 use crate::simulator::droplet::Droplet;
 
+/// The billed size of every snapshot.
+pub const SNAPSHOT_GB: f64 = 2.36;
+
 /// What is wrong with the application in an image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -71,6 +74,12 @@ impl World {
         let action = self.add_action(id, "snapshot", Some(duration_ms));
         self.finish_images();
         Ok(action)
+    }
+
+    pub(in crate::simulator) fn remove_snapshot(&mut self, id: u64) -> Result<(), ApiError> {
+        self.images.iter().find(|image| image.id == id).ok_or_else(ApiError::not_found)?;
+        self.delete_snapshot(id);
+        Ok(())
     }
 
     /// Makes the snapshots available that are complete.

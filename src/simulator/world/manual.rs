@@ -55,6 +55,13 @@ impl World {
         self.images.retain(|image| image.id != id);
     }
 
+    #[doc(hidden)]
+    pub fn rename_snapshot(&mut self, id: u64, name: &str) {
+        if let Some(image) = self.images.iter_mut().find(|image| image.id == id) {
+            name.clone_into(&mut image.name);
+        }
+    }
+
     /// Deletes a droplet in any state.
     pub fn delete_by_hand(&mut self, id: u64) {
         self.remove(id);

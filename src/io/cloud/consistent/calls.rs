@@ -8,7 +8,7 @@ use super::ConsistentCloud;
 use super::fact::{Content, Fact, Query};
 use crate::io::cloud::{
     Account, ActionId, Cloud, DropletAction, DropletListing, NewDroplet, NewLoadBalancer, RebootMethod, RecentRequests,
-    Result, ServerClock, TagSummary, Usage, Window,
+    Result, ServerClock, SnapshotListing, TagSummary, Usage, Window,
 };
 use crate::model::cluster::{
     Droplet, DropletId, DropletSeries, DropletStatus, Firewall, Image, InvoiceItem, LabelledSeries, LoadBalancer,
@@ -54,6 +54,11 @@ impl Cloud for ConsistentCloud {
         self.read(Query::Droplets(None), || self.cloud.all_droplets(), |it| Content::Droplets(all(it))).await
     }
 
+    async fn readable_droplets(&self) -> Result<DropletListing> {
+        let request = || self.cloud.readable_droplets();
+        self.read(Query::Droplets(None), request, |it| Content::Droplets(all(it.map(|it| &it.droplets)))).await
+    }
+
     async fn droplet(&self, id: DropletId) -> Result<Droplet> {
         self.read(Query::Droplet(id), || self.cloud.droplet(id), |it| Content::Droplets(one(it))).await
     }
@@ -69,6 +74,11 @@ impl Cloud for ConsistentCloud {
 
     async fn snapshots(&self) -> Result<Vec<Image>> {
         self.read(Query::Images, || self.cloud.snapshots(), |it| Content::Images(all(it))).await
+    }
+
+    async fn billed_snapshots(&self) -> Result<SnapshotListing> {
+        let request = || self.cloud.billed_snapshots();
+        self.read(Query::Images, request, |it| Content::Images(all(it.map(|it| &it.images)))).await
     }
 
     async fn load_balancers(&self) -> Result<Vec<LoadBalancer>> {
@@ -119,6 +129,10 @@ impl Cloud for ConsistentCloud {
         Ok(action)
     }
 
+    async fn delete_snapshot(&self, id: u64) -> Result<()> {
+        self.write(vec![Fact::SnapshotDeleted(id)], self.cloud.delete_snapshot(id)).await
+    }
+
     async fn create_load_balancer(&self, new: &NewLoadBalancer) -> Result<LoadBalancer> {
         let balancer = self.cloud.create_load_balancer(new).await?;
         self.record([Fact::Balancer(balancer.id.clone())]);
@@ -154,10 +168,6 @@ impl Cloud for ConsistentCloud {
         self.cloud.droplet_documents(tag).await
     }
 
-    async fn readable_droplets(&self) -> Result<DropletListing> {
-        self.cloud.readable_droplets().await
-    }
-
     async fn team_name(&self) -> Result<Option<String>> {
         self.cloud.team_name().await
     }
@@ -180,6 +190,10 @@ impl Cloud for ConsistentCloud {
 
     async fn pools(&self) -> Result<Vec<Pool>> {
         self.cloud.pools().await
+    }
+
+    async fn pool_images(&self) -> Result<Vec<String>> {
+        self.cloud.pool_images().await
     }
 
     async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {

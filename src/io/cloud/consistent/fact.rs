@@ -17,6 +17,7 @@ pub enum Fact {
     Member { balancer: LoadBalancerId, id: DropletId, is_listed: bool },
     Action(DropletId, ActionId),
     Snapshot(String),
+    SnapshotDeleted(u64),
 }
 
 /// A kind of request. One can be late while the others are on time.
@@ -57,7 +58,7 @@ impl Fact {
             | Self::Booted(id)
             | Self::Status(id, _)
             | Self::Action(id, _) => Some(*id),
-            Self::Tag { .. } | Self::Balancer(_) | Self::Snapshot(_) => None,
+            Self::Tag { .. } | Self::Balancer(_) | Self::Snapshot(_) | Self::SnapshotDeleted(_) => None,
         }
     }
 
@@ -68,7 +69,13 @@ impl Fact {
 
     /// Returns true if no person or other machine undoes it.
     pub fn is_final(&self) -> bool {
-        matches!(self, Self::Droplet { exists: false, .. } | Self::Tag { exists: false, .. } | Self::Booted(_))
+        matches!(
+            self,
+            Self::Droplet { exists: false, .. }
+                | Self::Tag { exists: false, .. }
+                | Self::Booted(_)
+                | Self::SnapshotDeleted(_)
+        )
     }
 
     /// Returns true if an earlier fact may be false once this one is true.
@@ -104,6 +111,7 @@ impl Fact {
                 is_asked.then(|| actions.iter().any(|other| other.id == *action))
             }
             (Self::Snapshot(name), Content::Images(images)) => Some(images.iter().any(|image| image.name == *name)),
+            (Self::SnapshotDeleted(id), Content::Images(images)) => Some(images.iter().all(|image| image.id != *id)),
             _ => None,
         }
     }
@@ -159,6 +167,7 @@ impl fmt::Display for Fact {
             Self::Member { id, is_listed: false, .. } => write!(f, "droplet {id} left the load balancer"),
             Self::Action(id, action) => write!(f, "action {} of droplet {id} was started", action.0),
             Self::Snapshot(name) => write!(f, "the snapshot {name} was taken"),
+            Self::SnapshotDeleted(id) => write!(f, "snapshot {id} was deleted"),
         }
     }
 }

@@ -115,7 +115,7 @@ impl ConsistentCloud {
         let list = |tag: &str| Query::Droplets(Some(tag.to_owned()));
         let query = |(fact, _): (&Fact, Duration)| match fact {
             Fact::Balancer(_) | Fact::Member { .. } => Query::Balancers(None),
-            Fact::Snapshot(_) => Query::Images,
+            Fact::Snapshot(_) | Fact::SnapshotDeleted(_) => Query::Images,
             Fact::Droplet { exists: false, .. } => list(&ownership),
             _ => list(&spec.tag),
         };

@@ -13,10 +13,11 @@ use tokio::sync::broadcast;
 use super::connection::Connection;
 use super::droplets::droplets_request;
 use super::options::ClientOptions;
+use super::series_names::{droplet_series_name, load_balancer_series_name};
 use super::{AcceptedWrite, ApiUrl, Headers, pages, wire};
 use crate::io::cloud::{
     Account, ActionId, ApiRequest, Cloud, CloudError, DropletAction, DropletListing, NewDroplet, NewLoadBalancer,
-    RebootMethod, RecentRequests, Result, ServerClock, SshKey, TagSummary, Usage, Window,
+    RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing, SshKey, TagSummary, Usage, Window,
 };
 use crate::model::cluster::{
     Droplet, DropletId, DropletSeries, Firewall, Health, Image, InvoiceItem, LabelledSeries, LoadBalancer,
@@ -239,11 +240,15 @@ impl Cloud for Client {
     }
 
     async fn snapshots(&self) -> Result<Vec<Image>> {
-        let request = ApiRequest::get(&["snapshots"], "snapshot:read").with("resource_type", "droplet");
-        let mut items = self.documents(&request, "snapshots", PER_PAGE).await?;
-        // Volume snapshots have other ids, and no droplet can be created from them.
-        items.retain(|item| item.get("resource_type").is_none_or(|kind| kind == "droplet"));
-        self.parse_all::<wire::Image, _>(&request, items)
+        Ok(self.list_snapshots().await?.images)
+    }
+
+    async fn billed_snapshots(&self) -> Result<SnapshotListing> {
+        self.list_snapshots().await
+    }
+
+    async fn delete_snapshot(&self, id: u64) -> Result<()> {
+        ignore_not_found(self.connection.execute(&ApiRequest::delete_snapshot(id)).await)
     }
 
     async fn private_images(&self) -> Result<Vec<Image>> {
@@ -343,6 +348,10 @@ impl Cloud for Client {
         future::try_join_all(with_members).await
     }
 
+    async fn pool_images(&self) -> Result<Vec<String>> {
+        self.list_pool_images().await
+    }
+
     async fn pool_history(&self, pool: &str) -> Result<Vec<PoolEvent>> {
         let request = ApiRequest::get(&["droplets", "autoscale", pool, "history"], "droplet:read");
         self.list::<wire::PoolEvent, _>(request, "history", PER_PAGE).await
@@ -386,12 +395,7 @@ impl Cloud for Client {
         series: LoadBalancerSeries,
         window: Window,
     ) -> Result<Vec<LabelledSeries>> {
-        let name = match series {
-            LoadBalancerSeries::HealthChecks => "droplets_health_checks",
-            LoadBalancerSeries::RequestsPerSecond => "frontend_http_requests_per_second",
-            LoadBalancerSeries::ResponseTimeP95 => "droplets_http_response_time_95p",
-            LoadBalancerSeries::Responses => "frontend_http_responses",
-        };
+        let name = load_balancer_series_name(series);
         let request = ApiRequest::get(&["monitoring", "metrics", "load_balancer", name], "monitoring:read");
         self.series(request.with("lb_id", id), window).await
     }
@@ -402,24 +406,6 @@ impl Cloud for Client {
 
     fn usage(&self) -> Usage {
         self.connection.usage()
-    }
-}
-
-/// Returns the API's name of a series, and for bandwidth the interface and the direction.
-fn droplet_series_name(series: DropletSeries) -> (&'static str, Option<(&'static str, &'static str)>) {
-    match series {
-        DropletSeries::Load1 => ("load_1", None),
-        DropletSeries::Cpu => ("cpu", None),
-        DropletSeries::MemoryFree => ("memory_free", None),
-        DropletSeries::MemoryAvailable => ("memory_available", None),
-        DropletSeries::MemoryCached => ("memory_cached", None),
-        DropletSeries::MemoryTotal => ("memory_total", None),
-        DropletSeries::FilesystemFree => ("filesystem_free", None),
-        DropletSeries::FilesystemSize => ("filesystem_size", None),
-        DropletSeries::PublicOutbound => ("bandwidth", Some(("public", "outbound"))),
-        DropletSeries::PublicInbound => ("bandwidth", Some(("public", "inbound"))),
-        DropletSeries::PrivateOutbound => ("bandwidth", Some(("private", "outbound"))),
-        DropletSeries::PrivateInbound => ("bandwidth", Some(("private", "inbound"))),
     }
 }
 

@@ -16,6 +16,8 @@ mod pages;
 mod rate_limit;
 mod retry;
 mod scopes;
+mod series_names;
+mod snapshots;
 pub(crate) mod wire;
 
 pub(crate) use api_url::is_loopback;

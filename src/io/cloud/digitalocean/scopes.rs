@@ -8,7 +8,7 @@ use super::client::Client;
 use crate::io::cloud::{ApiRequest, CloudErrorKind};
 use crate::model::cluster::LoadBalancerId;
 
-/// No droplet has this id. It is the largest integer that every JSON parser reads exactly.
+/// No droplet or snapshot has this id. It is the largest integer that every JSON parser reads exactly.
 const NO_DROPLET: u64 = 9_007_199_254_740_991;
 const NO_LOAD_BALANCER: &str = "00000000-0000-4000-8000-000000000000";
 const NO_TAG: &str = "dropscale:scope-check";
@@ -58,13 +58,17 @@ impl Client {
         missing
     }
 
-    /// Sends requests and returns the scopes of those that are refused for lack of it. All other errors are expected.
+    pub(crate) async fn may_delete_snapshots(&self) -> bool {
+        self.refused_scopes([ApiRequest::delete_snapshot(NO_DROPLET)]).await.is_empty()
+    }
+
     /// Like [`Self::missing_write_scopes`], only for tags.
     pub(crate) async fn lacks_tag_scopes(&self) -> bool {
         let requests = [ApiRequest::tag_droplet(NO_TAG, NO_DROPLET), ApiRequest::delete_tag(NO_TAG)];
         !self.refused_scopes(requests).await.is_empty()
     }
 
+    /// Sends requests and returns the scopes of those that are refused for lack of it. All other errors are expected.
     async fn refused_scopes(&self, requests: impl IntoIterator<Item = ApiRequest>) -> Vec<&'static str> {
         let requests: Vec<ApiRequest> = requests.into_iter().collect();
         let results = future::join_all(requests.iter().map(|request| self.connection.execute(request))).await;
