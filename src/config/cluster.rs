@@ -12,13 +12,14 @@ use super::hooks::{ClonePrograms, read_hooks};
 use super::input::{Input, Setting};
 use super::logs::log_source;
 use super::policy::{check_policy, read_policy};
-use super::release::read_release;
+use super::release::{read_kept_snapshots, read_release};
 use crate::io::hook::CloneHooks;
 use crate::model::cluster::{
     CloneSpec, ClusterSpec, MAX_TAG_LENGTH, Metric, Timing, check_prefix, clone_number, format_duration,
     is_reserved_tag, ownership_tag,
 };
 use crate::model::policy::{ForecastMode, Policy};
+use crate::model::release::SnapshotRetention;
 
 /// The most bytes that DigitalOcean accepts as user data.
 const MAX_USER_DATA_BYTES: u64 = 64 * 1024;
@@ -100,8 +101,9 @@ pub fn read_cluster(
     );
     let mut policy = read_policy(input, resolve);
     let (clone, hooks) = read_clone(input, resolve);
-    let hooks = CloneHooks { records, ..hooks };
     policy.release = read_release(input);
+    let snapshots = SnapshotRetention { keep: read_kept_snapshots(input), configured: Vec::new() };
+    let hooks = CloneHooks { records, snapshots, ..hooks };
     let mut timing = read_timing(input);
     adapt_defaults(input, &mut timing, &mut policy);
     policy.drains_like_balancer = input.is_default("timing.drain");

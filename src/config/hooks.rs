@@ -55,7 +55,10 @@ pub fn read_hooks(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (
     });
     let ((check, remote_check), (drain, remote_drain)) = (split(check), split(drain));
     let prepare = prepare.map(|command| Preparation { command, timeout });
-    (ClonePrograms { check, drain, drain_timeout }, CloneHooks { prepare, remote_check, remote_drain, records: false })
+    (
+        ClonePrograms { check, drain, drain_timeout },
+        CloneHooks { prepare, remote_check, remote_drain, ..CloneHooks::default() },
+    )
 }
 
 /// Returns the words for `CloneSpec`, and the line for the droplet. The name of such a line is no program, so it cannot run here.

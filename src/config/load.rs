@@ -191,6 +191,9 @@ fn read(
         input.problems.append(&mut cluster_input.problems);
         input.warnings.append(&mut cluster_input.warnings);
     }
+    for hooks in hooks.values_mut() {
+        hooks.snapshots.configured = config.clusters.iter().map(|cluster| cluster.spec.snapshot.clone()).collect();
+    }
     check_overlap(&config.clusters, &mut input);
     report_syntax_errors(&file, &syntax_errors, &mut input.problems);
     if !input.problems.is_empty() {

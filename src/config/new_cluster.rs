@@ -74,6 +74,8 @@ impl NewCluster {
                 lines.push((text("forecast", "full"), "Learn from the last two weeks what will be needed."));
             }
         }
+        // Older versions would refuse it.
+        lines.push(("# release.keep_snapshots = 5".to_owned(), "Delete older snapshots that `deploy` took."));
         if self.load_balancer.is_empty() {
             lines.extend(JOB_EXAMPLES.map(|(setting, comment)| (format!("# {setting}"), comment)));
         }
@@ -137,7 +139,7 @@ mod tests {
     #[test]
     fn a_new_file_is_short_and_valid() {
         let text = cluster("env:web").add_to("", None);
-        assert!(text.lines().count() < 15, "{text}");
+        assert!(text.lines().count() < 16, "{text}");
         let config = parse_str(&text, "config.toml").unwrap();
         assert!(config.warnings.is_empty(), "{:?}", config.warnings);
         assert_eq!((config.cluster().policy.max, config.cluster().spec.name.as_str()), (7, "env:web"));

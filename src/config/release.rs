@@ -1,6 +1,6 @@
 //! The settings of releases.
 
-use super::field::{Section, flag, number_or_off, percent_or_off};
+use super::field::{Section, count, flag, number_or_off, percent_or_off};
 use super::input::Input;
 use crate::model::policy::ReleasePolicy;
 
@@ -41,4 +41,12 @@ pub fn read_release(input: &mut Input<'_>) -> ReleasePolicy {
             "Reject a version that stays suspicious for this many minutes. If this is off, only clear failures count.",
         ),
     }
+}
+
+pub fn read_kept_snapshots(input: &mut Input<'_>) -> Option<usize> {
+    input.read(
+        &RELEASE,
+        count("keep_snapshots", 1..=1000).optional("all").example(5),
+        "After a release that ends well, delete the snapshots that `deploy` took, except this many and those that are still needed.",
+    )
 }

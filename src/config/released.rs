@@ -20,8 +20,10 @@ pub fn parse_str(text: &str, file_name: &str) -> Result<Config, ConfigErrors> {
 }
 
 fn without_hooks(ProgramConfig { config, hooks, .. }: ProgramConfig) -> Result<Config, ConfigErrors> {
-    // Nothing depends on the recording.
-    let has_hook = |hooks: &CloneHooks| *hooks != CloneHooks { records: hooks.records, ..CloneHooks::default() };
+    // Ignoring these two does no harm: nothing is recorded, and no snapshot is deleted.
+    let has_hook = |hooks: &CloneHooks| {
+        *hooks != CloneHooks { records: hooks.records, snapshots: hooks.snapshots.clone(), ..CloneHooks::default() }
+    };
     let Some((name, _)) = hooks.iter().find(|(_, hooks)| has_hook(hooks)) else { return Ok(config) };
     let text =
         format!("cluster {name} has `clone.prepare` or a hook with `ssh`, which only the dropscale program can run");

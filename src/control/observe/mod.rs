@@ -6,6 +6,7 @@
 //! series into metrics, and `samples` keeps them. `health` reads the health checks, `load` calculates the past load.
 //! `own` reads the metrics of other sources, and `own_check` the health of droplets without a load balancer.
 //! `resolve` finds the resources that the configuration names, and `budget` limits how often detail pages are updated.
+//! `snapshots` reads what in the account uses them.
 //!
 //! `account` lists a whole account, `watched` reads the metrics of its groups, and `allowance` limits the requests of both.
 
@@ -31,6 +32,7 @@ mod resolve;
 mod samples;
 mod sampling;
 mod schedule;
+mod snapshots;
 mod trial;
 mod watched;
 
@@ -54,6 +56,7 @@ use resolve::NameCache;
 pub use resolve::find_image;
 pub use samples::Samples;
 use schedule::FetchSchedule;
+pub(crate) use snapshots::{SnapshotUsesError, read_snapshot_uses, read_unneeded_snapshots};
 use trial::CanaryReader;
 pub(crate) use watched::{Interest, MetricResponses, WatchedMetrics};
 

@@ -9,6 +9,7 @@
 mod adopt;
 mod droplet;
 mod housekeeping;
+mod old_snapshots;
 mod operation;
 mod operations;
 mod plan;

@@ -1,13 +1,11 @@
 //! Where a release stands, as one value for the command, `status` and the interface.
 
-use std::collections::BTreeSet;
-
 use serde::Serialize;
 
 use super::verdict::{CHECKS, passed_checks, remark_on_times};
 use super::{Deployment, NextStep, StepAction, Waiting, command_to_retire_base, next_step};
 use crate::model::cluster::{
-    ClusterSpec, DropletId, Image, Observation, ReleaseKind, ReleaseRecord, ReleaseState, Role, Verdict, Version,
+    ClusterSpec, DropletId, Observation, ReleaseKind, ReleaseRecord, ReleaseState, Role, Verdict, Version,
     format_time_left, plural, short_list,
 };
 use crate::model::policy::Policy;
@@ -259,20 +257,4 @@ impl Deployment {
             }
         }
     }
-}
-
-/// Returns the snapshots of the base droplet that this cluster has released, and that no droplet, undo or configuration needs. Those that
-/// were built elsewhere may serve other clusters.
-pub(crate) fn unused_snapshots<'a>(observation: &'a Observation, spec: &ClusterSpec) -> Vec<&'a Image> {
-    let Some(release) = observation.release.as_ref().filter(|_| observation.releasing.is_none()) else {
-        return Vec::new();
-    };
-    let versions = [release.in_use.clone(), release.other.clone()].into_iter().chain(observation.previous_version());
-    let running = observation.members.iter().filter_map(|member| observation.image_of(member));
-    let needed: BTreeSet<u64> = versions.map(|version| version.image).chain(running).collect();
-    let records = observation.release_records.iter().filter(|record| record.kind == ReleaseKind::Release);
-    let released: BTreeSet<u64> = records.map(|record| record.version.image).collect();
-    let is_configured = |image: &Image| [&image.name, &image.id.to_string()].contains(&&spec.snapshot);
-    let unused = released.difference(&needed).filter_map(|id| observation.image(*id));
-    unused.filter(|image| observation.is_of_base(image) && !is_configured(image)).collect()
 }

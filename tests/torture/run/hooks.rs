@@ -19,7 +19,7 @@ pub const LONGEST_DELAY: Duration = Duration::from_secs(900);
 pub fn remote_hooks(timeout: Duration, has_jobs: bool) -> CloneHooks {
     let prepare = Some(Preparation { command: HookCommand::Remote("fetch secret".to_owned()), timeout });
     let [remote_check, remote_drain] = ["check", "drain"].map(|line| has_jobs.then(|| line.to_owned()));
-    CloneHooks { prepare, remote_check, remote_drain, records: false }
+    CloneHooks { prepare, remote_check, remote_drain, ..CloneHooks::default() }
 }
 
 impl Plan {

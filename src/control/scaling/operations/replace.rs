@@ -7,6 +7,7 @@ use super::up::{addition_requests, droplet_from};
 use crate::control::scaling::droplet::balancer::HealthResults;
 use crate::control::scaling::droplet::leave::{Removal, RemovalOptions};
 use crate::control::scaling::droplet::{TaggedClone, outside};
+use crate::control::scaling::old_snapshots::delete_old_snapshots;
 use crate::control::scaling::plan::{PlanContext, PlannedDroplet, PlannedDroplets, with_lock};
 use crate::control::scaling::result::{Done, DropletResult, OperationError};
 use crate::control::scaling::run::{DropletWork, Run, batch};
@@ -124,14 +125,7 @@ impl Run {
             // Every operation does that as soon as it has the lock.
             (StepAction::Restore, _) => done(format!("{} has the tags of the release again", base.droplet.name)),
             (StepAction::Finish, rollout) => {
-                start.enter(Phase::Cleanup);
-                if let Some(rollout) = &rollout {
-                    release_tags::record_end(&start, &rollout.record, base.droplet.id).await?;
-                }
-                release_tags::end_release(&start, observation).await?;
-                let end =
-                    rollout.map_or_else(|| "its start was interrupted".to_owned(), |_| describe_end(observation, spec));
-                done(format!("Release finished: {end}"))
+                vec![Ok(self.finish(rollout.as_ref(), base.droplet.id, observation).await?)]
             }
             (StepAction::Recover, _) | (_, None) => return Err(Refusal::from(NotReleased::NotRunning).into()),
             (StepAction::Add { replaced, leaving, .. }, Some(rollout)) => {
@@ -164,6 +158,20 @@ impl Run {
             }
             (StepAction::ReturnBase, _) => vec![outside::put_back(&start, observation, base, HealthResults::Any).await],
         })
+    }
+
+    /// The tag of the running release goes last, so that whoever continues it also deletes the rest of the snapshots.
+    async fn finish(&self, rollout: Option<&Rollout<'_>>, base: DropletId, observation: &Observation) -> DropletResult {
+        let (start, mut snapshots) = (self.start(), None);
+        start.enter(Phase::Cleanup);
+        if let Some(rollout) = rollout {
+            release_tags::record_end(&start, &rollout.record, base).await?;
+            snapshots = Box::pin(delete_old_snapshots(&start, observation)).await;
+        }
+        release_tags::end_release(&start, observation).await?;
+        let end =
+            rollout.map_or_else(|| "its start was interrupted".to_owned(), |_| describe_end(observation, &self.spec));
+        Ok(Done::sentence(format!("Release finished: {end}")).and(snapshots))
     }
 
     /// Adds successors while other clones leave. Without room, those leave first.

@@ -1,0 +1,44 @@
+//! Reads everything in the account that can refer to a snapshot. An incomplete list is an error, since the gap may use any of them.
+
+use futures::future;
+
+use crate::io::cloud::{CloudError, DropletListing, DynCloud, SnapshotListing};
+use crate::model::cluster::{ClusterSpec, Droplet, Observation};
+use crate::model::release::{SnapshotRetention, SnapshotUses, UnneededSnapshot};
+
+/// Why it is unknown which snapshots are in use.
+#[derive(Debug, Clone, PartialEq, thiserror::Error)]
+pub(crate) enum SnapshotUsesError {
+    #[error(transparent)]
+    Cloud(#[from] CloudError),
+    #[error("DigitalOcean does not say which image {0} runs")]
+    UnknownImage(String),
+}
+
+pub(crate) async fn read_snapshot_uses(cloud: &dyn DynCloud) -> Result<SnapshotUses, SnapshotUsesError> {
+    let (SnapshotListing { images, sizes_gb }, tags, listing, pool_images) =
+        future::try_join4(cloud.billed_snapshots(), cloud.tags(), cloud.readable_droplets(), cloud.pool_images())
+            .await?;
+    let DropletListing { droplets, gpu_error, hidden_tags: _, invalid } = listing;
+    gpu_error.or(invalid).map_or(Ok(()), Err)?;
+    let image = |Droplet { id, image, name, .. }: Droplet| {
+        image.map(|image| (id, image.id)).ok_or(SnapshotUsesError::UnknownImage(name))
+    };
+    let droplets = droplets.into_iter().map(image).collect::<Result<_, _>>()?;
+    let tags = tags.into_iter().map(|tag| tag.name).collect();
+    Ok(SnapshotUses { snapshots: images, sizes_gb, tags, droplets, pool_images })
+}
+
+/// Returns the snapshots that a cluster no longer needs. It sends no request if there is only the one in use.
+pub(crate) async fn read_unneeded_snapshots(
+    cloud: &dyn DynCloud,
+    observation: &Observation,
+    spec: &ClusterSpec,
+    retention: &SnapshotRetention,
+) -> Result<Vec<UnneededSnapshot>, SnapshotUsesError> {
+    let known = SnapshotUses { snapshots: observation.snapshots.to_vec(), ..SnapshotUses::default() };
+    if known.unneeded(observation, spec, retention).is_empty() {
+        return Ok(Vec::new());
+    }
+    Ok(read_snapshot_uses(cloud).await?.unneeded(observation, spec, retention))
+}

@@ -1,0 +1,201 @@
+//! Which snapshots a cluster no longer needs, and which of those it may delete. A deleted snapshot is gone for good, so every doubt
+//! keeps it.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Deployment, ReleaseStart, is_replaceable};
+use crate::model::cluster::{
+    ClusterSpec, Droplet, DropletId, Image, Observation, ReleaseKind, ReleaseState, SnapshotProof, Tag, TagValue,
+    plural,
+};
+use crate::model::policy::Policy;
+use crate::util::sort::Sort;
+
+/// In US dollars a month. The API does not tell it.
+const PRICE_PER_GB: f64 = 0.06;
+
+/// What the configuration says about snapshots.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SnapshotRetention {
+    /// `release.keep_snapshots`. Without it, nothing is deleted.
+    pub keep: Option<usize>,
+    /// The snapshot of each configured cluster, by name or ID.
+    pub configured: Vec<String>,
+}
+
+/// The snapshots of an account, and everything that can refer to one.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct SnapshotUses {
+    pub snapshots: Vec<Image>,
+    pub sizes_gb: BTreeMap<u64, f64>,
+    pub tags: Vec<String>,
+    /// The image of every droplet.
+    pub droplets: BTreeMap<DropletId, u64>,
+    /// By name or ID.
+    pub pool_images: Vec<String>,
+}
+
+/// A snapshot that was taken from the cluster's base droplet or released to it, and that nothing uses.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct UnneededSnapshot {
+    pub image: Image,
+    pub monthly: Option<f64>,
+    /// Set if `deploy` took it for this cluster, and it still has its name.
+    pub proof: Option<SnapshotProof>,
+}
+
+impl SnapshotUses {
+    /// Returns the snapshots that nothing needs, oldest first. Those that the configuration keeps are not among them.
+    pub fn unneeded(
+        &self,
+        observation: &Observation,
+        spec: &ClusterSpec,
+        retention: &SnapshotRetention,
+    ) -> Vec<UnneededSnapshot> {
+        let proofs = self.tags.iter().filter_map(|tag| SnapshotProof::parse(&spec.clone_prefix, tag));
+        let proofs: BTreeMap<u64, SnapshotProof> =
+            proofs.filter(|proof| Some(proof.base) == observation.base).map(|proof| (proof.image, proof)).collect();
+        let proof = |image: &Image| SnapshotProof::of(image).filter(|proof| proofs.get(&image.id) == Some(proof));
+        let is_related = |image: &&Image| {
+            observation.is_of_base(image) || observation.release_records.iter().any(|it| it.version.image == image.id)
+        };
+        let mut related: Vec<&Image> = self.snapshots.iter().filter(is_related).collect();
+        related.stable_sort_by_key(|image| Reverse((image.created_at, image.id)));
+
+        let newest = related.iter().filter(|image| proof(image).is_some()).take(retention.keep.unwrap_or(0));
+        let needed: BTreeSet<u64> = (newest.map(|image| image.id))
+            .chain(needed_by_cluster(observation))
+            .chain(self.droplets.values().copied())
+            .chain(self.released_elsewhere(observation, spec))
+            .collect();
+        let names: BTreeSet<&String> =
+            self.pool_images.iter().chain(&retention.configured).chain([&spec.snapshot]).collect();
+        let is_needed = |image: &Image| {
+            needed.contains(&image.id) || names.contains(&image.name) || names.contains(&image.id.to_string())
+        };
+        let describe = |image: &Image| UnneededSnapshot {
+            image: image.clone(),
+            monthly: self.sizes_gb.get(&image.id).map(|size| size * PRICE_PER_GB),
+            proof: proof(image),
+        };
+        related.into_iter().rev().filter(|image| !is_needed(image)).map(describe).collect()
+    }
+
+    /// Returns the snapshots to delete at the end of the last release, which are none unless that has gone well.
+    pub fn deletable(
+        &self,
+        observation: &Observation,
+        spec: &ClusterSpec,
+        retention: &SnapshotRetention,
+    ) -> Vec<UnneededSnapshot> {
+        let may_delete = retention.keep.is_some() && has_ended_well(observation);
+        self.unneeded(observation, spec, retention).into_iter().filter(|it| may_delete && it.proof.is_some()).collect()
+    }
+
+    /// Returns the snapshots that a release will delete if it goes well.
+    pub fn deletable_after(
+        &self,
+        deployment: &Deployment,
+        observation: &Observation,
+        (spec, policy): (&ClusterSpec, &Policy),
+        retention: &SnapshotRetention,
+    ) -> Vec<UnneededSnapshot> {
+        let mut after = match deployment.check(observation, spec, policy) {
+            Ok(ReleaseStart::Write(after)) => *after,
+            Ok(ReleaseStart::Running) => observation.clone(),
+            Ok(ReleaseStart::Unneeded) | Err(_) => return Vec::new(),
+        };
+        if let Some(trial) = after.release.take_if(|release| release.state == ReleaseState::Trial) {
+            let accepted = trial.accepted();
+            if let Some(record) = after.release_records.last_mut() {
+                record.number = accepted.number;
+            }
+            after.release = Some(accepted);
+        }
+        let mut uses = self.clone();
+        uses.droplets.retain(|id, _| observation.member(*id).is_none_or(|member| !is_replaceable(member, spec)));
+        after.members.retain(|member| !is_replaceable(member, spec));
+        // The new snapshot counts as one of those that are kept.
+        if let Some(new) = after.image(deployment.version().image).filter(|_| deployment.lacks_snapshot()) {
+            uses.tags.extend(SnapshotProof::of(new).map(|proof| proof.tag(&spec.clone_prefix)));
+            uses.snapshots.push(new.clone());
+        }
+        uses.deletable(&after, spec, retention)
+    }
+
+    /// Returns the images in the releases and release records of other clusters. Those can have the same clone prefix.
+    fn released_elsewhere(&self, observation: &Observation, spec: &ClusterSpec) -> Vec<u64> {
+        let (base, origin) = (observation.base_member(), observation.release_record().map(|it| it.origin.as_second()));
+        let images = |text: &String| {
+            let tag = Tag::parse(text)?;
+            let has_prefix = tag.prefix == Some(&spec.clone_prefix);
+            match tag.value {
+                TagValue::Release(release) if !(has_prefix && base?.droplet.has_tag(text)) => {
+                    Some([Some(release.in_use.image), Some(release.other.image), None])
+                }
+                TagValue::ReleaseRecord(record) if !(has_prefix && Some(record.origin.as_second()) == origin) => {
+                    Some([Some(record.version.image), record.previous.map(|it| it.image), record.base_image])
+                }
+                _ => None,
+            }
+        };
+        self.tags.iter().filter_map(images).flatten().flatten().collect()
+    }
+}
+
+/// Returns true if the last release has tried a version and accepted it.
+pub(crate) fn has_ended_well(observation: &Observation) -> bool {
+    observation.release.as_ref().is_some_and(|release| release.state == ReleaseState::Accepted)
+        && observation.release_record().is_some_and(|record| record.kind == ReleaseKind::Release)
+}
+
+/// Returns the images that the cluster uses, runs, or goes back to.
+fn needed_by_cluster(observation: &Observation) -> impl Iterator<Item = u64> {
+    let released = observation.release.iter().flat_map(|release| [release.in_use.image, release.other.image]);
+    let previous = observation.previous_version().map(|version| version.image);
+    let built_from = |droplet: &Droplet| droplet.image.as_ref().map(|image| image.id);
+    let running = observation.members.iter().flat_map(move |it| [observation.image_of(it), built_from(&it.droplet)]);
+    released.chain(previous).chain(running.flatten())
+}
+
+/// Returns the snapshots of the base droplet that this cluster has released and no longer needs. Others may still use them.
+pub(crate) fn unused_snapshots<'a>(observation: &'a Observation, spec: &ClusterSpec) -> Vec<&'a Image> {
+    if observation.release.is_none() || observation.releasing.is_some() {
+        return Vec::new();
+    }
+    let needed: BTreeSet<u64> = needed_by_cluster(observation).collect();
+    let records = observation.release_records.iter().filter(|record| record.kind == ReleaseKind::Release);
+    let released: BTreeSet<u64> = records.map(|record| record.version.image).collect();
+    let is_configured = |image: &Image| [&image.name, &image.id.to_string()].contains(&&spec.snapshot);
+    let unused = released.difference(&needed).filter_map(|id| observation.image(*id));
+    unused.filter(|image| observation.is_of_base(image) && !is_configured(image)).collect()
+}
+
+impl UnneededSnapshot {
+    /// Lists all names, since each one may be deleted.
+    pub fn names<'a>(all: impl IntoIterator<Item = &'a Self>) -> String {
+        all.into_iter().map(|it| it.image.name.as_str()).collect::<Vec<_>>().join(", ")
+    }
+
+    /// Returns what they cost each month, as far as that is known.
+    pub fn monthly(all: &[Self]) -> f64 {
+        all.iter().filter_map(|it| it.monthly).fold(0.0, |sum, monthly| sum + monthly)
+    }
+
+    pub fn describe_cost(all: &[Self]) -> String {
+        match all.iter().filter(|it| it.monthly.is_none()).count() {
+            0 => format!("${:.2}/mo", Self::monthly(all)),
+            unknown if unknown == all.len() => "an unknown amount".to_owned(),
+            _ => format!("at least ${:.2}/mo", Self::monthly(all)),
+        }
+    }
+
+    /// Returns the sentence for the plan of a release, unless it deletes nothing.
+    pub fn describe_deletion(all: &[Self]) -> Option<String> {
+        let (count, cost) = (plural(all.len(), "older snapshot"), Self::describe_cost(all));
+        let names = Self::names(all);
+        (!all.is_empty())
+            .then(|| format!("If the release ends well, it deletes {count} for good, which saves {cost}: {names}."))
+    }
+}
