@@ -2,6 +2,7 @@
 //! one stops.
 
 mod kept_logs;
+mod old_snapshots;
 
 use clap::Args;
 use serde_json::{Value, json};
@@ -18,7 +19,7 @@ use crate::control::setup::{SetupError, SnapshotTaker};
 use crate::control::worker::{ClusterController, ReleaseEnd, ReleaseError, cancelled_by};
 use crate::model::cluster::{ClusterSpec, Droplet, Image, Observation};
 use crate::model::policy::{NotReleased, Refusal};
-use crate::model::release::{Deployment, ReleaseProgress, Rollout, describe_end, unused_snapshots};
+use crate::model::release::{Deployment, ReleaseProgress, Rollout, UnneededSnapshot, describe_end};
 use crate::util::text::capitalize;
 
 #[derive(Debug, Clone, Default, PartialEq, Args)]
@@ -118,6 +119,7 @@ impl DeployCommand<'_> {
         let base = &observation.require_base(session.spec()).map_err(Refusal::from)?.droplet;
         let mut plan = match self.plan(&deployment, &observation) {
             Err(Refusal::NotReleased(nothing @ NotReleased::InUse { .. })) => {
+                old_snapshots::advise(&observation, session, console).await;
                 return self.report_nothing(&nothing, &deployment, &observation).map(Some);
             }
             plan => plan?,
@@ -130,7 +132,8 @@ impl DeployCommand<'_> {
         } else if continued.is_some() {
             plan.warnings.push(ONLY_CONTINUED.to_owned());
         }
-        if !self.confirm(plan, &deployment)? {
+        let deleted = old_snapshots::add_to_plan(&mut plan, &deployment, &observation, session).await;
+        if !self.confirm(plan, &deployment, &deleted)? {
             return Ok(Some(Exit::Done));
         }
         let mut signals = self.signals.take().map_or_else(Signals::listen, Ok)?;
@@ -144,6 +147,20 @@ impl DeployCommand<'_> {
         let say = |text: &str| print_note(text, session, console);
         let end = cancelled_by(stop, |stop| controller.release(&deployment, &say, reporter(console), stop)).await;
         session.flush_journal(console);
+        let report = async {
+            if end.result.is_ok() {
+                old_snapshots::report_deletion(&deleted, session, console).await;
+            }
+            if let (Ok(()) | Err(ReleaseError::NotInUse), Some(seen), false) =
+                (&end.result, &end.observation, renews_later)
+            {
+                old_snapshots::advise(seen, session, console).await;
+            }
+        };
+        tokio::select! {
+            () = report => {}
+            () = signals.receive() => {}
+        }
         self.signals = Some(signals);
         match (&end.result, &end.observation) {
             (Ok(()), Some(seen)) if renews_later => {
@@ -190,9 +207,11 @@ impl DeployCommand<'_> {
     }
 
     /// Shows the plan and asks for confirmation. Returns false in a dry run.
-    fn confirm(&self, plan: Plan, deployment: &Deployment) -> Result<bool, Failure> {
+    fn confirm(&self, plan: Plan, deployment: &Deployment, deleted: &[UnneededSnapshot]) -> Result<bool, Failure> {
         let question = &safe(&format!("{}?", deployment.title()), self.console.style);
-        self.preview(plan, deployment).confirm(self.is_confirmed(), question, Stream::Out, self.session, self.console)
+        let mut preview = self.preview(plan, deployment);
+        old_snapshots::add_to_preview(&mut preview, deleted);
+        preview.confirm(self.is_confirmed(), question, Stream::Out, self.session, self.console)
     }
 
     fn preview(&self, mut plan: Plan, deployment: &Deployment) -> Preview {
@@ -289,18 +308,6 @@ impl DeployCommand<'_> {
         observation: &Observation,
     ) -> Result<Exit, Failure> {
         let spec = self.session.spec();
-        let unused = unused_snapshots(observation, spec);
-        if !unused.is_empty() {
-            let (names, ids): (Vec<&str>, Vec<String>) =
-                unused.iter().map(|image| (&*image.name, image.id.to_string())).unzip();
-            let (names, ids) = (names.join(", "), ids.join(" "));
-            let advice = format!("To delete them, run `doctl compute snapshot delete {ids}`");
-            print_note(
-                &format!("This cluster no longer needs these snapshots: {names}. {advice}"),
-                self.session,
-                self.console,
-            );
-        }
         let progress = ReleaseProgress::new(observation, spec, &self.session.policy().in_force(observation));
         (document["success"], document["msg"]) = (json!(exit == Exit::Done), json!(text));
         (document["release"], document["progress"]) = (json!(observation.release), json!(progress));

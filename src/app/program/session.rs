@@ -20,9 +20,11 @@ use crate::control::scaling::Nonces;
 use crate::control::worker::ClusterController;
 use crate::io::cloud::ConsistentCloud;
 use crate::io::cloud::digitalocean::{Client, ClientOptions, TokenSource};
+use crate::io::hook::Hooks;
 use crate::io::ssh::ConfiguredHooks;
 use crate::model::cluster::{ClusterSpec, Metric, Nonce, Observation};
 use crate::model::policy::{ForecastMode, Policy};
+use crate::model::release::SnapshotRetention;
 
 /// How long threads may take to end after the command.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(100);
@@ -161,6 +163,10 @@ impl Session {
 
     pub fn spec(&self) -> &Arc<ClusterSpec> {
         &self.config.cluster().spec
+    }
+
+    pub fn snapshot_retention(&self) -> SnapshotRetention {
+        self.hooks.of_cluster(&self.spec().name).snapshots
     }
 
     /// The selected cluster's scaling policy.

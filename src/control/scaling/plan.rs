@@ -70,6 +70,11 @@ impl PlannedDroplet {
 }
 
 impl Plan {
+    /// Adds a line to what it does, before the remarks that follow as a paragraph of their own.
+    pub(crate) fn add_line(&mut self, line: &str) {
+        self.text.insert_str(self.text.find("\n\n").unwrap_or(self.text.len()), &format!("\n{line}"));
+    }
+
     pub fn existing(&self) -> &[PlannedDroplet] {
         if let PlannedDroplets::Existing { clones } = &self.droplets { clones } else { &[] }
     }

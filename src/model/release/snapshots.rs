@@ -178,6 +178,11 @@ impl UnneededSnapshot {
         all.into_iter().map(|it| it.image.name.as_str()).collect::<Vec<_>>().join(", ")
     }
 
+    pub fn delete_command<'a>(all: impl IntoIterator<Item = &'a Self>) -> String {
+        all.into_iter()
+            .fold("doctl compute snapshot delete".to_owned(), |command, it| format!("{command} {}", it.image.id))
+    }
+
     /// Returns what they cost each month, as far as that is known.
     pub fn monthly(all: &[Self]) -> f64 {
         all.iter().filter_map(|it| it.monthly).fold(0.0, |sum, monthly| sum + monthly)

@@ -1,0 +1,82 @@
+//! What `deploy` says about older snapshots: those that it will delete, and afterwards those that are left.
+
+use serde_json::json;
+
+use super::print_note;
+use crate::app::commands::scale::Preview;
+use crate::app::program::console::{Console, safe};
+use crate::app::program::session::Session;
+use crate::control::observe::{read_snapshot_uses, read_unneeded_snapshots};
+use crate::control::scaling::Plan;
+use crate::io::cloud::{ApiRequest, DynCloud};
+use crate::model::cluster::Observation;
+use crate::model::release::{Deployment, UnneededSnapshot, unused_snapshots};
+
+/// Adds the snapshots that a release would delete to its plan, and returns them.
+pub async fn add_to_plan(
+    plan: &mut Plan,
+    deployment: &Deployment,
+    observation: &Observation,
+    session: &Session,
+) -> Vec<UnneededSnapshot> {
+    let (retention, policy) = (session.snapshot_retention(), session.policy().in_force(observation));
+    if retention.keep.is_none() || deployment.is_undo() {
+        return Vec::new();
+    }
+    let uses = read_snapshot_uses(&*session.cloud).await;
+    let deleted = uses.map(|uses| uses.deletable_after(deployment, observation, (session.spec(), &policy), &retention));
+    let deleted = deleted.unwrap_or_else(|error| {
+        plan.warnings.push(format!("cannot tell which older snapshots the release deletes: {error}"));
+        Vec::new()
+    });
+    if let Some(sentence) = UnneededSnapshot::describe_deletion(&deleted) {
+        plan.add_line(&sentence);
+    }
+    plan.requests.extend(deleted.iter().map(|it| ApiRequest::delete_snapshot(it.image.id)));
+    deleted
+}
+
+pub fn add_to_preview(preview: &mut Preview, deleted: &[UnneededSnapshot]) {
+    let describe = |it: &UnneededSnapshot| json!({ "id": it.image.id, "name": it.image.name, "monthly": it.monthly });
+    preview.document["plan"]["deleted_snapshots"] = deleted.iter().map(describe).collect();
+}
+
+/// Says what has become of the snapshots in the plan. Another machine may have made the last step, so only the account knows.
+pub async fn report_deletion(planned: &[UnneededSnapshot], session: &Session, console: Console) {
+    if planned.is_empty() {
+        return;
+    }
+    let listed = match session.cloud.snapshots().await {
+        Ok(listed) => listed,
+        Err(error) => return console.warn(&format!("cannot tell whether the older snapshots are deleted: {error}")),
+    };
+    let (left, gone): (Vec<_>, Vec<_>) =
+        planned.iter().partition(|it| listed.iter().any(|image| image.id == it.image.id));
+    if !gone.is_empty() {
+        print_note(&format!("Deleted older snapshots: {}", UnneededSnapshot::names(gone)), session, console);
+    }
+    if !left.is_empty() {
+        let names = UnneededSnapshot::names(left);
+        console.warn(&safe(
+            &format!("these snapshots still exist, and the next release tries again: {names}"),
+            console.style,
+        ));
+    }
+}
+
+/// Names the released snapshots that nothing uses, unless the configuration decides about them.
+pub async fn advise(observation: &Observation, session: &Session, console: Console) {
+    let (retention, unused) = (session.snapshot_retention(), unused_snapshots(observation, session.spec()));
+    if retention.keep.is_some() || unused.is_empty() {
+        return;
+    }
+    // Without knowing what else uses them, there is no advice to give.
+    let unneeded = read_unneeded_snapshots(&*session.cloud, observation, session.spec(), &retention).await;
+    let mut unneeded = unneeded.unwrap_or_default();
+    unneeded.retain(|it| unused.iter().any(|image| image.id == it.image.id));
+    if !unneeded.is_empty() {
+        let (names, command) = (UnneededSnapshot::names(&unneeded), UnneededSnapshot::delete_command(&unneeded));
+        let text = format!("This cluster no longer needs these snapshots: {names}. To delete them, run `{command}`");
+        print_note(&text, session, console);
+    }
+}
