@@ -7,8 +7,10 @@ use serde_json::{Value, json};
 use crate::app::program::console::{Console, Ink, safe};
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::subject::Subject;
+use crate::control::observe::read_unneeded_snapshots;
 use crate::io::cloud::{CloudErrorKind, DynCloud};
-use crate::model::cluster::{Bill, Resources, plural};
+use crate::model::cluster::{Bill, Observation, Resources, plural};
+use crate::model::release::UnneededSnapshot;
 
 pub async fn run(subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
     let (observation, invoice) = futures::future::join(subject.read(false), subject.client().invoice()).await;
@@ -30,6 +32,7 @@ pub async fn run(subject: Subject<'_>, console: Console) -> Result<Exit, Failure
         }
         None => Bill::calculate(&observation, subject.spec(), invoice, created_at),
     };
+    let unneeded = unneeded_snapshots(subject, &observation, console).await;
     let text = || {
         let at_least = if bill.is_complete { "" } else { "at least " };
         let month = bill.month.strftime("%B %Y");
@@ -59,11 +62,21 @@ pub async fn run(subject: Subject<'_>, console: Console) -> Result<Exit, Failure
         if lacks_scope && !is_part {
             text += "Droplets that no longer exist are missing. To include them, add the scope billing:read to the token.\n";
         }
+        if let Some(all @ [_, ..]) = unneeded.as_deref() {
+            let (cost, count) = (UnneededSnapshot::describe_cost(all), plural(all.len(), "snapshot"));
+            let _ = writeln!(
+                text,
+                "You also pay {cost} for {count} that the cluster does not need. `dropscale doctor` lists them."
+            );
+        }
         text
     };
     let document = || {
         let mut document = json!(bill);
         document["cluster"] = Value::from(subject.spec().name.as_str());
+        document["unneeded_snapshots"] = json!(
+            unneeded.as_ref().map(|all| json!({ "count": all.len(), "monthly": UnneededSnapshot::monthly(all) }))
+        );
         document
     };
     console.show(document, text)?;
@@ -75,4 +88,19 @@ async fn account_of(subject: Subject<'_>) -> Option<Resources> {
         Subject::Group(watched) if watched.is_account() => Some(watched.resources().await),
         _ => None,
     }
+}
+
+/// Returns `None` if that is unknown.
+async fn unneeded_snapshots(
+    subject: Subject<'_>,
+    observation: &Observation,
+    console: Console,
+) -> Option<Vec<UnneededSnapshot>> {
+    let Subject::Cluster(session) = subject else { return None };
+    let unneeded =
+        read_unneeded_snapshots(subject.client(), observation, session.spec(), &session.snapshot_retention()).await;
+    let warn = |error: &_| {
+        console.warn(&safe(&format!("cannot tell which snapshots are still needed: {error}"), console.style))
+    };
+    unneeded.inspect_err(warn).ok()
 }

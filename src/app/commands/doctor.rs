@@ -19,9 +19,11 @@ use crate::app::program::session::Session;
 use crate::app::service::send_test;
 use crate::config::{Origin, Receiver};
 use crate::control::doctor::{
-    Diagnosis, Facts, MissingScopes, Program, Topic, check_by_login, check_databases, diagnose,
+    Diagnosis, Facts, MissingScopes, Program, Topic, check_by_login, check_databases, check_unneeded_snapshots,
+    diagnose,
 };
 use crate::control::next::Goal;
+use crate::control::observe::read_unneeded_snapshots;
 use crate::control::scaling::{OperationState, expired_tags};
 use crate::control::worker::Evaluation;
 use crate::io::cloud::{CloudErrorKind, DynCloud};
@@ -168,12 +170,24 @@ async fn check(session: &Session, evaluation: &Evaluation) -> Vec<Diagnosis> {
     let facts = Facts::read(client, &cluster.spec, &cluster.policy, observation, findings, program).await;
     let warnings = session.config.warnings.iter().map(|warning| Diagnosis::of_configuration(warning));
     let mut found: Vec<Diagnosis> = warnings.chain(diagnose(&facts)).collect();
-    match client.databases().await {
-        Ok(databases) => found.extend(check_databases(&databases.unwrap_or_default(), observation, &cluster.spec)),
-        Err(error) => found.push(Diagnosis::of_unread_databases(&error.to_string())),
-    }
+    found.extend(check_account(session, observation).await);
     for diagnosis in &mut found {
         diagnosis.solution = session.command_flags.complete(&diagnosis.solution);
+    }
+    found
+}
+
+/// Checks the resources around the cluster, which need requests and scopes of their own.
+async fn check_account(session: &Session, observation: &Observation) -> Vec<Diagnosis> {
+    let (client, spec, retention) = (&*session.client, session.spec(), session.snapshot_retention());
+    let mut found = match client.databases().await {
+        Ok(databases) => check_databases(&databases.unwrap_or_default(), observation, spec),
+        Err(error) => vec![Diagnosis::of_unread_databases(&error.to_string())],
+    };
+    let unneeded = read_unneeded_snapshots(client, observation, spec, &retention).await;
+    found.extend(check_unneeded_snapshots(unneeded, &retention));
+    if retention.keep.is_some() && !session.config.read_only && !client.may_delete_snapshots().await {
+        found.push(Diagnosis::of_missing_deletion_scopes());
     }
     found
 }

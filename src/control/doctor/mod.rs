@@ -21,6 +21,7 @@ mod snapshot;
 mod ssh_keys;
 mod targets;
 mod token;
+mod unneeded_snapshots;
 
 use std::cmp::Reverse;
 
@@ -30,6 +31,7 @@ pub use facts::{Facts, Program};
 pub(crate) use login::check_by_login;
 use serde::Serialize;
 pub use token::{MissingScopes, SCOPES};
+pub(crate) use unneeded_snapshots::check_unneeded_snapshots;
 
 use crate::model::cluster::{Droplet, DropletId};
 use crate::model::findings::Level;
