@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use clap::Args;
 use serde_json::{Value, json};
 
 use crate::app::program::console::{Console, Ink, safe};
@@ -12,7 +13,14 @@ use crate::io::cloud::{CloudErrorKind, DynCloud};
 use crate::model::cluster::{Bill, Observation, Resources, plural};
 use crate::model::release::UnneededSnapshot;
 
-pub async fn run(subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
+#[derive(Debug, Clone, Default, Args)]
+pub struct CostArgs {
+    /// Show the whole account instead of the configured cluster
+    #[arg(long)]
+    pub all: bool,
+}
+
+pub async fn run(_args: &CostArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
     let (observation, invoice) = futures::future::join(subject.read(false), subject.client().invoice()).await;
     let is_watched = matches!(subject, Subject::Group(_));
     let observation = observation?;

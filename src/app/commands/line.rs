@@ -3,9 +3,9 @@
 use clap::{CommandFactory, Parser, Subcommand};
 
 use super::{
-    AdoptArgs, AttachArgs, AutoArgs, BacktestArgs, DemoArgs, DeployArgs, DoctorArgs, DownArgs, DropletArgs, Global,
-    HistoryArgs, InfoArgs, InitArgs, LimitsArgs, LogsArgs, PauseArgs, RunArgs, ScaleArgs, SimulateArgs, SshArgs,
-    StatusArgs, TopArgs, UnlockArgs, UpArgs, help, hosts, reboot,
+    AdoptArgs, AttachArgs, AutoArgs, BacktestArgs, CostArgs, DemoArgs, DeployArgs, DoctorArgs, DownArgs, DropletArgs,
+    Global, HistoryArgs, InfoArgs, InitArgs, LimitsArgs, LogsArgs, PauseArgs, RunArgs, ScaleArgs, SimulateArgs,
+    SshArgs, StatusArgs, TopArgs, UnlockArgs, UpArgs, help, hosts, reboot,
 };
 
 /// These commands change something without asking. Scripts pass `--yes` to them all the same.
@@ -81,7 +81,7 @@ pub enum CliCommand {
     /// Show the logs of all droplets, merged by time
     Logs(LogsArgs),
     /// Show what the cluster or the account costs this month
-    Cost,
+    Cost(CostArgs),
     /// Show past operations and their reasons
     History(HistoryArgs),
     /// Try dropscale on a simulated cloud, without an account

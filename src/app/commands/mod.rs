@@ -41,6 +41,7 @@ pub use adopt::AdoptArgs;
 pub use backtest::{BacktestArgs, percent, positive};
 use clap::Parser;
 pub use completions::complete;
+pub use cost::CostArgs;
 pub use demo::DemoArgs;
 pub use deploy::DeployArgs;
 pub use doctor::DoctorArgs;
@@ -127,11 +128,12 @@ impl Invocation<'_> {
         use CliCommand as C;
         let Self { global, environment, console } = self;
         let operate = |kind, name, yes| self.change(async |it| scale::run(kind, name, yes, it, console).await);
-        let all = Lookup::ClusterOrAccount;
         match command {
             C::Info(args) if args.check => info::check(global, environment, console),
             C::Info(_) => block_on(info::run(&self.open()?, console)),
-            C::Status(args) => self.watch(all, async |it| status::run(args, it, console).await),
+            C::Status(args) => {
+                self.watch(Lookup::whole_account_if(args.all), async |it| status::run(args, it, console).await)
+            }
             C::Top(args) if console.is_interactive() => {
                 interface::show_live(args.target(), global, environment, console)
             }
@@ -167,7 +169,9 @@ impl Invocation<'_> {
                 if let Subject::Cluster(session) = it { settling(run, session, console).await } else { run.await }
             }),
             C::Logs(args) => self.watch(args.target(), async |it| logs::run(args, it, global.dry_run, console).await),
-            C::Cost => self.watch(all, async |it| cost::run(it, console).await),
+            C::Cost(args) => {
+                self.watch(Lookup::whole_account_if(args.all), async |it| cost::run(args, it, console).await)
+            }
             C::History(args) => self.block_on(history::run(args, global, environment, console)),
             C::Init(args) if args.undo => self.change(async |it| init::undo(args, it, console).await),
             C::Init(args) => self.block_on(init::run(args, global, environment, console)),

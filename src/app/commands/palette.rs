@@ -124,7 +124,7 @@ fn page_action(command: &CliCommand) -> Option<KeyAction> {
         C::Top(_) => Tab::Live.action(),
         C::Logs(args) if args.name.is_none() && args.on.is_empty() && args.grep.is_none() => Tab::Logs.action(),
         C::History(_) => Tab::Events.action(),
-        C::Cost => Tab::Why.action(),
+        C::Cost(_) => Tab::Why.action(),
         C::Ssh(args) if args.name.is_none() => KeyAction::Ssh,
         C::Up(_) => KeyAction::Operate("up"),
         C::Down(args) if args.name.is_none() => KeyAction::Operate("down"),

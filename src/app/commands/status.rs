@@ -25,6 +25,9 @@ pub struct StatusArgs {
     /// Refresh until stopped
     #[arg(short, long)]
     pub watch: bool,
+    /// Show the whole account instead of the configured cluster
+    #[arg(long)]
+    pub all: bool,
 }
 
 pub async fn run(args: &StatusArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {

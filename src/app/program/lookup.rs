@@ -18,11 +18,18 @@ pub enum Lookup<'a> {
     /// The cluster. Commands that log in to droplets never choose the whole account.
     Cluster,
     ClusterOrAccount,
+    /// The account, as if no cluster were configured.
+    Account,
     Droplet(&'a str),
     DropletOrGroup(&'a str),
 }
 
 impl<'a> Lookup<'a> {
+    /// For a command that takes `--all`.
+    pub fn whole_account_if(all: bool) -> Self {
+        if all { Self::Account } else { Self::ClusterOrAccount }
+    }
+
     /// For a command that takes a name, and perhaps `--on`.
     pub fn named(name: Option<&'a str>, on: &[String]) -> Self {
         match name {
@@ -47,6 +54,10 @@ impl Opened {
     ) -> Result<Self, Failure> {
         let group = match (Unconfigured::open(global, environment, console)?, wanted) {
             (Some(account), _) => find_in_account(account, wanted, global.flags.cluster.as_deref(), console).await?,
+            (None, Lookup::Account) => {
+                let account = Unconfigured::ignoring_clusters(global, environment, console)?;
+                find_in_account(account, wanted, global.flags.cluster.as_deref(), console).await?
+            }
             (None, Lookup::Cluster | Lookup::ClusterOrAccount) => {
                 return Ok(Self::Cluster(Box::new(Session::open(global, environment, console)?)));
             }
@@ -79,7 +90,7 @@ async fn find_in_account(
     let listing = account.list(console).await?;
     let chosen = cluster.map(|name| listing.find_group(name)).transpose()?;
     let group = match wanted {
-        Lookup::Cluster | Lookup::ClusterOrAccount => {
+        Lookup::Cluster | Lookup::ClusterOrAccount | Lookup::Account => {
             chosen.unwrap_or_else(|| listing.resources.group(&GroupId::Account))
         }
         Lookup::Droplet(name) | Lookup::DropletOrGroup(name) => {

@@ -24,6 +24,8 @@ const READ_SCOPES: &str = "droplet:read, load_balancer:read and monitoring:read"
 pub struct Unconfigured {
     pub config: Config,
     pub client: Arc<Client>,
+    /// Whether the configuration has clusters after all.
+    pub hides_clusters: bool,
 }
 
 impl Unconfigured {
@@ -44,23 +46,24 @@ impl Unconfigured {
             error => error.into(),
         })?;
         let (client, _) = connect(&config, token, &global.flags, environment, console)?;
-        Ok(Some(Self { config, client }))
+        Ok(Some(Self { config, client, hides_clusters: false }))
     }
 
     /// Opens the account without its clusters, whether or not any are configured.
     pub fn ignoring_clusters(global: &Global, environment: &Environment, console: Console) -> Result<Self, Failure> {
-        let flags = &Flags { any_cluster: true, ..global.flags.clone() };
+        let flags = &Flags { cluster: None, any_cluster: true, ..global.flags.clone() };
         let config = config::load_without_cluster(flags, environment)
             .map_or_else(|| config::load_ignoring_hooks(flags, environment), Ok)?;
+        let hides_clusters = !config.clusters.is_empty();
         let config = Config { clusters: Vec::new(), chosen: None, ..config };
         let (client, _) = connect(&config, config::token(flags, environment)?, flags, environment, console)?;
-        Ok(Self { config, client })
+        Ok(Self { config, client, hides_clusters })
     }
 
     /// Returns the account of a session, without its clusters.
     pub fn beside(session: &Session) -> Self {
         let config = Config { clusters: Vec::new(), chosen: None, ..session.config.clone() };
-        Self { config, client: Arc::clone(&session.client) }
+        Self { config, client: Arc::clone(&session.client), hides_clusters: true }
     }
 
     /// Lists the account, and warns of what cannot be read.

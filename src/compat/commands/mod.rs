@@ -93,7 +93,7 @@ impl CliCommand {
             Self::Ssh(args) => New::Ssh(args.upgrade()?),
             Self::Run(args) => New::Run(args.upgrade()?),
             Self::Logs(args) => New::Logs(args.upgrade()?),
-            Self::Cost => New::Cost,
+            Self::Cost => New::Cost(program::CostArgs::default()),
             Self::History(args) => New::History(args.upgrade()?),
             Self::Demo(args) => New::Demo(args.upgrade()?),
             Self::Simulate(args) => New::Simulate(args.upgrade()?),

@@ -37,7 +37,9 @@ async fn describe_account(all: &Observation, watched: &WatchedGroup, style: Styl
         parts.iter().map(|(group, observation)| describe(group, observation, watched, style)).unzip();
     let mut text = texts.iter().fold(String::new(), |all, text| all + text.trim_end() + "\n\n");
     let (count, cost) = (plural(all.count(), "droplet"), text::cost(all.cost()));
-    let _ = writeln!(text, "The account has {count}, {cost}. No cluster is configured: `dropscale init` sets one up.");
+    let advice =
+        if watched.account.hides_clusters { "" } else { " No cluster is configured: `dropscale init` sets one up." };
+    let _ = writeln!(text, "The account has {count}, {cost}.{advice}");
     let unread = all.members.iter().filter(|member| !member.is_sampled && !member.is_off()).count();
     if unread > 0 {
         let _ =
