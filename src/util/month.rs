@@ -1,4 +1,9 @@
-//! The English names of months.
+//! The English names of months, and months as people type them.
+
+use std::str::FromStr;
+
+use jiff::ToSpan;
+use jiff::civil::Date;
 
 const NAMES: &str = "January February March April May June July August September October November December";
 
@@ -12,4 +17,82 @@ pub fn number(word: &str) -> Option<i8> {
     let is_start =
         |name: &str| word.len() >= 3 && name.get(..word.len()).is_some_and(|it| it.eq_ignore_ascii_case(word));
     (1..).zip(NAMES.split(' ')).find(|(_, name)| is_start(name)).map(|(number, _)| number)
+}
+
+/// A month of the past or the present.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WantedMonth {
+    Current,
+    Previous,
+    /// The last month with this number.
+    Named(i8),
+    /// Its first day.
+    Exact(Date),
+}
+
+impl WantedMonth {
+    /// Returns its first day. `current` is the first day of this month.
+    pub fn resolve(self, current: Date) -> Date {
+        match self {
+            Self::Current => current,
+            Self::Previous => current.saturating_sub(1.month()),
+            Self::Named(month) => current.saturating_sub((current.month() - month).rem_euclid(12).months()),
+            Self::Exact(first) => first,
+        }
+    }
+}
+
+impl FromStr for WantedMonth {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let text = text.to_lowercase();
+        let words: Vec<&str> = text.split([' ', '-', '/', '.', ',']).filter(|word| !word.is_empty()).collect();
+        let month = |word: &str| number(word).or_else(|| word.parse().ok().filter(|it| (1..=12).contains(it)));
+        let exact = |year: &str, name: &str| {
+            Date::new(year.parse().ok().filter(|year| *year >= 2000)?, month(name)?, 1).ok().map(Self::Exact)
+        };
+        let wanted = match words[..] {
+            _ if text.starts_with('-') => None,
+            ["this" | "current"] | ["this" | "current", "month"] => Some(Self::Current),
+            ["last" | "previous"] | ["last" | "previous", "month"] => Some(Self::Previous),
+            [name] => month(name).map(Self::Named),
+            // JSON has the first day.
+            [year, name, "01"] => exact(year, name),
+            [first, second] => exact(first, second).or_else(|| exact(second, first)),
+            _ => None,
+        };
+        wanted.ok_or("expected a month such as 2026-11, November or last")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn resolve(text: &str) -> Option<String> {
+        Some(text.parse::<WantedMonth>().ok()?.resolve(Date::constant(2027, 1, 1)).to_string())
+    }
+
+    #[test]
+    fn a_month_is_read_as_people_write_it() {
+        for text in "2026-12|2026/12|12/2026|12.2026|Dec 2026|december, 2026|December|dec|12|last|Last month|2026-12-01"
+            .split('|')
+        {
+            assert_eq!(resolve(text).as_deref(), Some("2026-12-01"), "{text}");
+        }
+        assert_eq!(["jan", "2"].map(|text| resolve(text).unwrap()), ["2027-01-01", "2026-02-01"]);
+        for text in "|13|0|2026|2026-13|11/26|-1|2026-12-24|ma".split('|') {
+            assert_eq!(resolve(text), None, "{text}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_text_is_a_first_day_or_refused(text in ".{0,12}|([0-9]{1,5}|nov|last|[ ./-]){1,5}") {
+            prop_assert!(resolve(&text).is_none_or(|day| day.ends_with("-01")));
+        }
+    }
 }

@@ -1,8 +1,11 @@
-//! `cost`: what the cluster, a group or the account costs this month.
+//! `cost`: what the cluster, a group or the account costs this month. `earlier` shows another one.
+
+mod earlier;
 
 use std::fmt::Write;
 
 use clap::Args;
+use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
 use crate::app::program::console::{Console, Ink, safe};
@@ -12,18 +15,34 @@ use crate::control::observe::read_unneeded_snapshots;
 use crate::io::cloud::{CloudErrorKind, DynCloud};
 use crate::model::cluster::{Bill, Observation, Resources, plural};
 use crate::model::release::UnneededSnapshot;
+use crate::util::month::WantedMonth;
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct CostArgs {
     /// Show the whole account instead of the configured cluster
     #[arg(long)]
     pub all: bool,
+    /// Show an earlier month from its invoice: 2026-11, November or last
+    #[arg(long, value_name = "MONTH")]
+    pub month: Option<WantedMonth>,
 }
 
-pub async fn run(_args: &CostArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
-    let (observation, invoice) = futures::future::join(subject.read(false), subject.client().invoice()).await;
+pub async fn run(args: &CostArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
+    // Only the server's clock tells which month this is.
+    let observation = subject.read(false).await?;
+    let current = observation.at.to_zoned_datetime(TimeZone::UTC).date().first_of_month();
+    match args.month.map(|month| month.resolve(current)).filter(|month| *month != current) {
+        Some(month) if month > current => {
+            Err(Failure::new(Exit::Usage, format!("{} has not started yet", month.strftime("%B %Y"))))
+        }
+        Some(month) => earlier::show(month, &observation, subject, console).await,
+        None => show_current(&observation, subject, console).await,
+    }
+}
+
+async fn show_current(observation: &Observation, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
+    let invoice = subject.client().invoice().await;
     let is_watched = matches!(subject, Subject::Group(_));
-    let observation = observation?;
     let lacks_scope = invoice.as_ref().is_err_and(|error| matches!(error.kind, CloudErrorKind::MissingScope { .. }));
     if let (Err(error), false) = (&invoice, lacks_scope) {
         console.warn(&format!("deleted droplets are missing, because the invoice cannot be read: {}", error.explain()));
@@ -32,15 +51,15 @@ pub async fn run(_args: &CostArgs, subject: Subject<'_>, console: Console) -> Re
     let (invoice, account) = (invoice.as_deref().ok(), account_of(subject).await);
     let is_part = is_watched && account.is_none();
     let bill = match &account {
-        Some(account) => Bill::of_account(&observation, &account.balancers, invoice, created_at),
+        Some(account) => Bill::of_account(observation, &account.balancers, invoice, created_at),
         // Nothing tells which group a deleted droplet was in.
         None if is_part => {
-            let bill = Bill::calculate(&observation, subject.spec(), invoice, created_at);
+            let bill = Bill::calculate(observation, subject.spec(), invoice, created_at);
             Bill { deleted_droplets: None, is_complete: false, ..bill }
         }
-        None => Bill::calculate(&observation, subject.spec(), invoice, created_at),
+        None => Bill::calculate(observation, subject.spec(), invoice, created_at),
     };
-    let unneeded = unneeded_snapshots(subject, &observation, console).await;
+    let unneeded = unneeded_snapshots(subject, observation, console).await;
     let text = || {
         let at_least = if bill.is_complete { "" } else { "at least " };
         let month = bill.month.strftime("%B %Y");
@@ -108,7 +127,7 @@ async fn unneeded_snapshots(
     let unneeded =
         read_unneeded_snapshots(subject.client(), observation, session.spec(), &session.snapshot_retention()).await;
     let warn = |error: &_| {
-        console.warn(&safe(&format!("cannot tell which snapshots are still needed: {error}"), console.style))
+        console.warn(&safe(&format!("cannot tell which snapshots are still needed: {error}"), console.style));
     };
     unneeded.inspect_err(warn).ok()
 }

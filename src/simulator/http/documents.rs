@@ -119,6 +119,18 @@ pub fn firewall(firewall: &Firewall) -> Value {
     })
 }
 
+pub fn invoice_uuid(start_ms: i64) -> String {
+    format!("22737513-0ea7-4206-8ceb-{start_ms:012x}")
+}
+
+pub fn invoice((start_ms, charges): &(i64, Vec<Charge>)) -> Value {
+    let amount: f64 = charges.iter().map(|charge| (charge.amount * 100.0).round() / 100.0).sum();
+    json!({
+        "invoice_uuid": invoice_uuid(*start_ms), "invoice_id": (start_ms / 86_400_000).to_string(),
+        "amount": format!("{amount:.2}"), "invoice_period": time(*start_ms).get(..7),
+    })
+}
+
 pub fn charge(charge: &Charge) -> Value {
     json!({
         "product": if charge.droplet.is_some() { "Droplets" } else { "Load Balancers" },

@@ -28,6 +28,10 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
         ("GET", ["customers", "my", "invoices", "preview"]) => {
             request.page("invoice_items", &world.invoice(), documents::charge)
         }
+        ("GET", ["customers", "my", "invoices"]) => {
+            request.page("invoices", &world.past_invoices(), documents::invoice)
+        }
+        ("GET", ["customers", "my", "invoices", uuid]) => past_invoice(world, request, uuid),
         ("GET", ["droplets"]) => list_droplets(world, request),
         ("POST", ["droplets"]) => create_droplet(world, request),
         ("GET", ["droplets", "autoscale"]) => request.page("autoscale_pools", &world.pools(), documents::pool),
@@ -113,6 +117,11 @@ pub fn respond(world: &mut World, request: &Request) -> Result<Response> {
         ("GET", ["monitoring", "metrics", "load_balancer", name]) => load_balancer_metrics(world, request, name),
         _ => Err(ApiError::not_found()),
     }
+}
+
+fn past_invoice(world: &World, request: &Request, uuid: &str) -> Result<Response> {
+    let invoice = world.past_invoices().into_iter().find(|(start_ms, _)| documents::invoice_uuid(*start_ms) == uuid);
+    request.page("invoice_items", &invoice.ok_or_else(ApiError::not_found)?.1, documents::charge)
 }
 
 fn list_droplets(world: &World, request: &Request) -> Result<Response> {

@@ -1,4 +1,4 @@
-//! The invoice for the current month. Like the real one, it is updated once a day.
+//! The invoices. Like the real one, that of the current month is updated once a day.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -53,7 +53,18 @@ impl World {
     /// Returns the invoice for the current month.
     pub fn invoice(&self) -> Vec<Charge> {
         let month_start_ms = month_start_ms(self.now_ms);
-        let updated_ms = (self.now_ms.div_euclid(DAY_MS) * DAY_MS).max(month_start_ms);
+        self.charges(month_start_ms, (self.now_ms.div_euclid(DAY_MS) * DAY_MS).max(month_start_ms))
+    }
+
+    /// Returns the invoices of the months that have ended, the newest first, each with its start.
+    pub(in crate::simulator) fn past_invoices(&self) -> Vec<(i64, Vec<Charge>)> {
+        let ends = std::iter::successors(Some(month_start_ms(self.now_ms)), |end_ms| Some(month_start_ms(end_ms - 1)));
+        let invoices =
+            ends.map(|end_ms| (month_start_ms(end_ms - 1), self.charges(month_start_ms(end_ms - 1), end_ms)));
+        invoices.take(12).filter(|(_, charges)| !charges.is_empty()).collect()
+    }
+
+    fn charges(&self, month_start_ms: i64, updated_ms: i64) -> Vec<Charge> {
         let charge = |droplet, uuid, description, (from_ms, until_ms): (i64, i64), hourly: f64, monthly: f64| {
             let (from_ms, until_ms) = (from_ms.max(month_start_ms), until_ms.min(updated_ms));
             let hours = (until_ms - from_ms) as f64 / 3_600_000.0;

@@ -11,6 +11,7 @@ mod databases;
 mod droplets;
 mod failure;
 mod http;
+mod invoices;
 mod options;
 mod pages;
 mod rate_limit;

@@ -37,6 +37,13 @@ pub struct InvoiceItem {
     pub until: Option<Timestamp>,
 }
 
+impl InvoiceItem {
+    /// Returns true if it has the name of one of the cluster's droplets. Nothing else is left of a deleted one.
+    pub(crate) fn was_member(&self, spec: &ClusterSpec) -> bool {
+        clone_number(&spec.clone_prefix, self.description.split(' ').next().unwrap_or_default()).is_some()
+    }
+}
+
 /// The bill of a cluster for one month, in US dollars.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Bill {
@@ -113,8 +120,7 @@ impl Bill {
         invoice: Option<&[InvoiceItem]>,
         created_at: impl Fn(&LoadBalancerId) -> Option<Timestamp>,
     ) -> Self {
-        let is_clone = |name: &str| clone_number(&spec.clone_prefix, name).is_some();
-        let was_member = |item: &InvoiceItem| is_clone(item.description.split(' ').next().unwrap_or_default());
+        let was_member = |item: &InvoiceItem| item.was_member(spec);
         Self::of_resources(observation, observation.load_balancer.as_slice(), invoice, was_member, created_at)
     }
 
@@ -127,6 +133,32 @@ impl Bill {
     ) -> Self {
         let bill = Self::of_resources(observation, balancers, invoice, |item| item.droplet.is_some(), created_at);
         Self { is_complete: false, ..bill }
+    }
+
+    /// Returns the bill of a month that has ended. Its forecast is what it has cost.
+    pub(crate) fn of_invoice(
+        month: Date,
+        invoice: &[InvoiceItem],
+        observation: &Observation,
+        balancers: &[LoadBalancer],
+        was_member: impl Fn(&InvoiceItem) -> bool,
+    ) -> Self {
+        let amounts = |is_it: &dyn Fn(&InvoiceItem) -> bool| {
+            let part = |item: &InvoiceItem| item.amount.map(|so_far| BillPart { so_far, forecast: so_far });
+            invoice.iter().filter(|item| is_it(item)).map(part).collect::<Vec<_>>()
+        };
+        let parts = [
+            amounts(&|item| item.droplet.and_then(|id| observation.member(id)).is_some()),
+            deleted(invoice, observation, was_member),
+            amounts(&|item| balancers.iter().any(|balancer| item.uuid.as_ref() == Some(&balancer.id.0))),
+        ];
+        // A load balancer that is not on the invoice may have had a predecessor.
+        let has_balancer = !parts[2].is_empty();
+        let is_complete = parts.iter().flatten().all(Option::is_some) && (has_balancer || balancers.is_empty());
+        let [droplets, deleted, balancer] = parts.map(|parts| BillPart::sum(parts.into_iter().flatten()));
+        let BillPart { so_far, forecast } = BillPart::sum([droplets, deleted, balancer].into_iter());
+        let (deleted_droplets, load_balancer) = (Some(deleted), has_balancer.then_some(balancer));
+        Self { month, so_far, forecast, is_complete, droplets, deleted_droplets, load_balancer }
     }
 
     fn of_resources(
@@ -145,7 +177,7 @@ impl Bill {
             month.charge(|item| item.droplet == Some(droplet.id), Some(droplet.created_at), droplet.size.price?)
         };
         let existing: Vec<Option<BillPart>> = observation.members.iter().map(charge).collect();
-        let deleted = month.deleted(observation, was_member);
+        let deleted = deleted(month.invoice, observation, was_member);
         let charge = |balancer: &LoadBalancer| {
             month.charge(|item| item.uuid.as_ref() == Some(&balancer.id.0), created_at(&balancer.id), balancer.price()?)
         };
@@ -161,18 +193,17 @@ impl Bill {
     }
 }
 
-impl Month<'_> {
-    /// Returns the cost of deleted members. Only their names are left, and an item without any ID may be one.
-    fn deleted(&self, observation: &Observation, was_member: impl Fn(&InvoiceItem) -> bool) -> Vec<Option<BillPart>> {
-        let is_deleted = |item: &&InvoiceItem| {
-            was_member(item) && item.droplet.map_or(item.uuid.is_none(), |id| observation.member(id).is_none())
-        };
-        self.invoice
-            .iter()
-            .filter(is_deleted)
-            .map(|item| item.droplet.and(item.amount).map(|so_far| BillPart { so_far, forecast: so_far }))
-            .collect()
-    }
+/// Returns the cost of deleted members. Only their names are left, and an item without any ID may be one.
+fn deleted(
+    invoice: &[InvoiceItem],
+    observation: &Observation,
+    was_member: impl Fn(&InvoiceItem) -> bool,
+) -> Vec<Option<BillPart>> {
+    let is_deleted = |item: &&InvoiceItem| {
+        was_member(item) && item.droplet.map_or(item.uuid.is_none(), |id| observation.member(id).is_none())
+    };
+    let part = |item: &InvoiceItem| item.droplet.and(item.amount).map(|so_far| BillPart { so_far, forecast: so_far });
+    invoice.iter().filter(is_deleted).map(part).collect()
 }
 
 /// The time after which the invoice may have changed.
