@@ -2,6 +2,7 @@
 //! [`Session`], which every operation needs.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::Mutex;
 
@@ -13,12 +14,20 @@ use crate::app::program::options::Global;
 use crate::config::{self, Config, Environment, Flags, TokenError};
 use crate::control::observe::{Allowance, Gap, Interest, WatchedMetrics, listing_requests, read_account};
 use crate::io::cloud::digitalocean::Client;
-use crate::io::cloud::{CloudError, DynCloud};
-use crate::model::cluster::{ClusterSpec, Group, GroupId, LogSource, Metric, Observation, Resources, Timing};
+use crate::io::cloud::{CloudError, CloudErrorKind, DynCloud};
+use crate::model::cluster::{
+    ClusterSpec, Group, GroupId, LogSource, Metric, Observation, Resources, Timing, seconds_left,
+};
 use crate::model::policy::Policy;
 
 /// What watching needs. Pools are part of `droplet:read`.
 const READ_SCOPES: &str = "droplet:read, load_balancer:read and monitoring:read";
+
+const YIELDING: &str = "the metrics are unknown, because half of the token's requests for this minute are used. The rest is left \
+                        for logins and autoscaling. Try again in a minute";
+
+/// The API's limit for a minute is over after this time at the latest.
+const LONGEST_BURST_WAIT: Duration = Duration::from_secs(61);
 
 /// An account for which no cluster is configured.
 pub struct Unconfigured {
@@ -66,9 +75,22 @@ impl Unconfigured {
         Self { config, client: Arc::clone(&session.client), hides_clusters: true }
     }
 
-    /// Lists the account, and warns of what cannot be read.
+    /// Lists the account, and warns of what cannot be read. If other commands have used up this minute's requests, it waits.
     pub async fn list(&self, console: Console) -> Result<AccountListing, Failure> {
-        let (resources, gaps) = read_account(&*self.client, &Resources::default()).await?;
+        let read = async || read_account(&*self.client, &Resources::default()).await;
+        let (resources, gaps) = match read().await {
+            Err(CloudError { kind: CloudErrorKind::RateLimited { retry_after: Some(wait) }, .. })
+                if wait <= LONGEST_BURST_WAIT =>
+            {
+                console.warn(&format!(
+                    "the token's requests for this minute are used up. Waiting {}s",
+                    seconds_left(wait)
+                ));
+                tokio::time::sleep(wait).await;
+                read().await?
+            }
+            listing => listing?,
+        };
         for gap in &gaps {
             console.warn(&safe(&gap.to_string(), console.style));
         }
@@ -95,6 +117,8 @@ struct KnownAccount {
     metrics: WatchedMetrics,
     allowance: Allowance,
     reported: Option<Gap>,
+    /// Whether the last read has left the rest of the minute's requests to others.
+    is_yielding: bool,
 }
 
 impl WatchedGroup {
@@ -103,8 +127,14 @@ impl WatchedGroup {
         let may_lack_droplets = !group.id.is_droplet() && gaps.iter().any(Gap::hides_droplets);
         let (spec, policy) = (ClusterSpec::watched(&group.name, timing.clone()), Policy::watched(&group, &timing));
         let metrics = WatchedMetrics::new(timing);
-        let known =
-            KnownAccount { resources, is_fresh: true, metrics, allowance: Allowance::default(), reported: None };
+        let known = KnownAccount {
+            resources,
+            is_fresh: true,
+            metrics,
+            allowance: Allowance::default(),
+            reported: None,
+            is_yielding: false,
+        };
         Self { account, group, may_lack_droplets, spec, policy, console, known: Mutex::new(known) }
     }
 
@@ -143,7 +173,11 @@ impl WatchedGroup {
         known.allowance.spend(listing_requests(&known.resources).into(), client.usage());
         let (resources, group) = (&known.resources, known.resources.group(&self.group.id));
         let observe = |metrics: &WatchedMetrics| metrics.observation(&group, resources, &metrics.health(resources));
-        if let Some(metrics) = metrics {
+        let is_yielding = metrics.is_some_and(|metrics| !metrics.is_empty()) && client.is_minute_half_used();
+        if !std::mem::replace(&mut known.is_yielding, is_yielding) && is_yielding {
+            self.console.warn(YIELDING);
+        }
+        if let Some(metrics) = metrics.map(|metrics| if is_yielding { &[] } else { metrics }) {
             let mut interest = Interest::default();
             let shares_droplets = |other: &Group| other.members.iter().any(|id| group.members.contains(id));
             let around = if self.is_account() || group.id.is_droplet() { resources.groups() } else { Vec::new() };
@@ -167,6 +201,10 @@ impl WatchedGroup {
         }
         known.reported.clone_from(&known.metrics.gap);
         Ok(observe(&known.metrics))
+    }
+
+    pub async fn is_yielding(&self) -> bool {
+        self.known.lock().await.is_yielding
     }
 
     /// Returns the command that makes a cluster of it.

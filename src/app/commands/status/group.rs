@@ -41,7 +41,7 @@ async fn describe_account(all: &Observation, watched: &WatchedGroup, style: Styl
         if watched.account.hides_clusters { "" } else { " No cluster is configured: `dropscale init` sets one up." };
     let _ = writeln!(text, "The account has {count}, {cost}.{advice}");
     let unread = all.members.iter().filter(|member| !member.is_sampled && !member.is_off()).count();
-    if unread > 0 {
+    if unread > 0 && !watched.is_yielding().await {
         let _ =
             writeln!(text, "The metrics of {} were not read. --cluster shows one group.", plural(unread, "droplet"));
     }

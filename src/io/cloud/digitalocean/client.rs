@@ -74,6 +74,11 @@ impl Client {
         self.connection.writes.subscribe()
     }
 
+    /// Returns true if other programs with this token seem to have used half of this minute's limit.
+    pub(crate) fn is_minute_half_used(&self) -> bool {
+        self.connection.others_this_minute() >= self.connection.usage().minute_limit / 2
+    }
+
     pub(crate) fn is_real_api(&self) -> bool {
         *self.connection.api_url() == ApiUrl::default()
     }

@@ -87,6 +87,10 @@ impl Connection {
         Usage { paused_until: pause.and_then(|pause| self.clock.now().checked_add(pause).ok()), ..usage }
     }
 
+    pub fn others_this_minute(&self) -> u32 {
+        self.rate_limiter().others_this_minute(self.elapsed())
+    }
+
     /// Sends a request and returns the status and the JSON of the response.
     pub async fn json(&self, request: &ApiRequest) -> Result<(u16, Value)> {
         self.json_with_headers(request).await.map(|(status, value, _)| (status, value))

@@ -143,6 +143,17 @@ impl RateLimiter {
         (usage, requested.max(used_up).filter(|pause| !pause.is_zero()))
     }
 
+    /// Estimates how many requests other programs have sent in the last minute. The API only tells how many they have sent in the hour,
+    /// and when the first of those was. So this is exact within a minute of that one. Later, it assumes that they were either spread
+    /// evenly, or that each earlier minute had as many as programs allow themselves that only look.
+    pub fn others_this_minute(&self, now: Duration) -> u32 {
+        let age = HOUR.saturating_sub(self.others_expire_at.saturating_sub(now));
+        let earlier_minutes =
+            u32::try_from(age.saturating_sub(MARGIN).as_secs() / MINUTE.as_secs()).unwrap_or(u32::MAX);
+        let earlier = earlier_minutes.saturating_mul(self.minute_limit() / 2);
+        self.used_by_others.saturating_sub(earlier).max(self.used_by_others / earlier_minutes.saturating_add(1))
+    }
+
     /// The default rises with the hour's limit. Any other value was chosen on purpose.
     fn minute_limit(&self) -> u32 {
         let limit = self.configured_minute_limit;
