@@ -34,6 +34,9 @@ const BALANCER_REQUESTS: f64 = 5.0;
 /// The longest window, in steps, for which the API returns every sample. Longer windows come in coarser steps.
 pub(super) const FINE_STEPS: u32 = 400;
 
+/// Enough for every sample at steps of a minute. Shorter steps would take hundreds of requests, and tell the forecast no more.
+const MAX_FORECAST_WINDOWS: u32 = 52;
+
 /// Displayed metrics are not worth their requests if they would be older than this many steps of at least a minute.
 const MAX_SHOWN_STEPS: u32 = 15;
 
@@ -380,7 +383,8 @@ impl Due<'_> {
 
     /// Returns the numbered windows that the forecast needs. The last one is not complete yet: recent samples continue it.
     fn forecast_windows(&self) -> impl Iterator<Item = (i64, Window)> + use<> {
-        let length = i64::try_from(self.fine_range().as_secs()).unwrap_or(i64::MAX).max(1);
+        let length = self.fine_range().max(FORECAST_RANGE / MAX_FORECAST_WINDOWS);
+        let length = i64::try_from(length.as_secs()).unwrap_or(i64::MAX);
         let (now, first) =
             (self.before(self.timing.metrics_step / 2), self.before(FORECAST_RANGE + decision_range(self.timing)));
         let start = move |index: i64| Timestamp::from_second(index * length).unwrap_or(now);
