@@ -99,7 +99,7 @@ pub enum CliCommand {
     Man,
     /// Print the version
     Version,
-    /// Reboot a droplet outside the load balancer, and put it back
+    /// Reboot droplets one at a time, each outside the load balancer
     Reboot(reboot::RebootArgs),
     /// List the droplets for a deploy tool, such as Ansible
     Hosts(hosts::HostsArgs),

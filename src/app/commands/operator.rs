@@ -156,6 +156,11 @@ impl<'a> Operator<'a> {
         }
     }
 
+    /// Returns the cluster as the last goal has left it.
+    pub fn observation(&self) -> Option<Arc<Observation>> {
+        self.observation.clone()
+    }
+
     /// Prints a message to standard error.
     pub fn say(&self, text: &str) {
         self.console.note(&safe(&self.session.command_flags.complete(text), self.console.style));

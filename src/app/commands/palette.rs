@@ -153,7 +153,10 @@ fn resolve(command: &CliCommand, context: &Context) -> Parsed<Request> {
         C::Attach(args) => Change::Attach(find(&args.name)?),
         C::Detach(args) => Change::Detach(find_droplet(&args.name, seen)?),
         C::PowerOn(args) => Change::PowerOn(find_droplet(&args.name, seen)?),
-        C::Reboot(args) => Change::Reboot(find_droplet(&args.droplet.name, seen)?, args.method()),
+        C::Reboot(args) => match &args.names[..] {
+            [name] => Change::Reboot(find_droplet(name, seen)?, args.method()),
+            _ => return Err(only_in_shell("Rebooting several droplets")),
+        },
         C::Deploy(args) => deploy(args, context, seen)?,
         C::Limits(args) => Change::Limit(limits(args, context, seen)?),
         C::Pause(args) => pause(&args.time, context)?,

@@ -1,9 +1,11 @@
-//! `reboot`: reboots a droplet while it is out of service.
+//! `reboot`: reboots a droplet while it is out of service. `series` does that for one after another.
+
+mod series;
 
 use clap::Args;
 
 use super::find::find_member;
-use super::scale::{self, DropletArgs};
+use super::scale;
 use crate::app::program::console::Console;
 use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::session::Session;
@@ -12,9 +14,17 @@ use crate::io::cloud::RebootMethod;
 use crate::model::cluster::Role;
 
 #[derive(Debug, Clone, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub struct RebootArgs {
-    #[command(flatten)]
-    pub(super) droplet: DropletArgs,
+    /// Names or IDs of the droplets. Each is healthy again before the next one starts
+    #[arg(id = "name", value_name = "NAME|ID", required_unless_present = "all")]
+    pub(super) names: Vec<String>,
+    /// Reboot all clones and then the base droplet
+    #[arg(long, conflicts_with = "name")]
+    all: bool,
+    /// Do not ask for confirmation. Required without a terminal
+    #[arg(short, long)]
+    yes: bool,
     /// Cut the power, for a droplet that ignores a reboot. Data that is not on disk yet is lost
     #[arg(long)]
     power_cycle: bool,
@@ -27,22 +37,28 @@ impl RebootArgs {
     pub(super) fn method(&self) -> RebootMethod {
         if self.power_cycle { RebootMethod::PowerCycle } else { RebootMethod::Graceful }
     }
+
+    fn confirm_interruption(&self, change: &Change, session: &Session, console: Console) -> Result<(), Failure> {
+        match change.question_about_jobs(session.spec()).filter(|_| !self.interrupt_jobs) {
+            Some(_) if self.yes => {
+                let text = "the worker may have jobs. Pass --interrupt-jobs to reboot it all the same";
+                Err(Failure::new(Exit::Refused, text))
+            }
+            Some(question) => console.confirm(question),
+            None => Ok(()),
+        }
+    }
 }
 
 pub async fn run(args: &RebootArgs, session: &Session, console: Console) -> Result<Exit, Failure> {
     let mut controller = session.scaling_controller();
     let evaluation = controller.evaluate().await?;
-    let id = find_member(&evaluation.observation, &args.droplet.name, Role::Clone)?.droplet.id;
-    let change = Change::Reboot(id, args.method());
-    let Some(plan) = scale::ask(&change, args.droplet.yes, &evaluation, session, console)? else {
-        return Ok(Exit::Done);
+    let [name] = &args.names[..] else {
+        return Box::pin(series::run(args, &evaluation, controller, session, console)).await;
     };
-    if let Some(question) = change.question_about_jobs(session.spec()).filter(|_| !args.interrupt_jobs) {
-        if args.droplet.yes {
-            let text = "the worker may have jobs. Pass --interrupt-jobs to reboot it all the same";
-            return Err(Failure::new(Exit::Refused, text));
-        }
-        console.confirm(question)?;
-    }
+    let id = find_member(&evaluation.observation, name, Role::Clone)?.droplet.id;
+    let change = Change::Reboot(id, args.method());
+    let Some(plan) = scale::ask(&change, args.yes, &evaluation, session, console)? else { return Ok(Exit::Done) };
+    args.confirm_interruption(&change, session, console)?;
     scale::execute(&plan, &evaluation, controller, session, console).await
 }

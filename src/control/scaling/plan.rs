@@ -70,6 +70,16 @@ impl PlannedDroplet {
 }
 
 impl Plan {
+    /// Describes two changes of existing droplets as one, for a single confirmation. It only holds the first change.
+    pub(crate) fn followed_by(mut self, next: Self) -> Self {
+        self.droplets = PlannedDroplets::Existing { clones: [self.existing(), next.existing()].concat() };
+        self.add_line(&next.text);
+        self.requests.extend(next.requests);
+        let new: Vec<String> = next.warnings.into_iter().filter(|it| !self.warnings.contains(it)).collect();
+        self.warnings.extend(new);
+        self
+    }
+
     /// Adds a line to what it does, before the remarks that follow as a paragraph of their own.
     pub(crate) fn add_line(&mut self, line: &str) {
         self.text.insert_str(self.text.find("\n\n").unwrap_or(self.text.len()), &format!("\n{line}"));
