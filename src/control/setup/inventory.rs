@@ -13,7 +13,7 @@ use crate::util::sort::Sort;
 pub struct Inventory {
     /// All droplets, oldest first.
     pub droplets: Vec<Droplet>,
-    /// All load balancers with a region. A global one cannot have droplets.
+    /// All load balancers with a region. A cluster cannot use a global one.
     pub load_balancers: Vec<LoadBalancer>,
     /// All droplet snapshots, newest first.
     pub snapshots: Vec<Image>,
@@ -31,6 +31,11 @@ pub struct Configured {
 
 impl Inventory {
     pub async fn read(cloud: &impl Cloud) -> Result<Self> {
+        Ok(Self::read_with_global(cloud).await?.0)
+    }
+
+    /// Also returns the global load balancers.
+    pub(crate) async fn read_with_global(cloud: &impl Cloud) -> Result<(Self, Vec<LoadBalancer>)> {
         let pool_members = async {
             match cloud.pool_members().await {
                 // The token may not read pools.
@@ -40,11 +45,11 @@ impl Inventory {
         };
         let lists =
             future::try_join4(cloud.all_droplets(), cloud.load_balancers(), cloud.snapshots(), pool_members).await?;
-        let (mut droplets, mut load_balancers, mut snapshots, pool_members) = lists;
+        let (mut droplets, load_balancers, mut snapshots, pool_members) = lists;
         droplets.stable_sort_by_key(|droplet| (droplet.created_at, droplet.id));
-        load_balancers.retain(|balancer| !balancer.is_global());
+        let (global, load_balancers) = load_balancers.into_iter().partition(LoadBalancer::is_global);
         snapshots.stable_sort_by_key(|image| std::cmp::Reverse((image.created_at, image.id)));
-        Ok(Self { droplets, load_balancers, snapshots, pool_members })
+        Ok((Self { droplets, load_balancers, snapshots, pool_members }, global))
     }
 
     /// Returns the droplets that an interrupted run has powered off.

@@ -3,6 +3,7 @@
 
 mod args;
 mod file;
+mod global_balancer;
 mod questions;
 mod text;
 mod undo;
@@ -133,7 +134,7 @@ pub async fn run(
     if !global.dry_run && !existing.read_only {
         power_on_droplets_left_off(&cloud, &builder).await?;
     }
-    let inventory = Inventory::read(&cloud).await?;
+    let (inventory, global_balancers) = Inventory::read_with_global(&cloud).await?;
     let Some(mut proposal) = choices.propose(&inventory, &configured(&existing), console)? else {
         let names: Vec<&str> = existing.clusters.iter().map(|cluster| cluster.spec.name.as_str()).collect();
         let clusters = format!("{} already configures {}", path.display(), names.join(", "));
@@ -141,6 +142,7 @@ pub async fn run(
         console.show(|| json!({ "success": true, "msg": text, "file": path }), || format!("{text}\n"))?;
         return Ok(Exit::Done);
     };
+    global_balancer::check(&global_balancers, &proposal, &inventory, args, console)?;
     if console.format == OutputFormat::Text {
         console.print(&text::found(&proposal, console.style))?;
     }
