@@ -54,6 +54,21 @@ pub struct DeployArgs {
 }
 
 impl DeployArgs {
+    /// Hides what `rollback` has no use for.
+    pub(super) fn hide_for_rollback(arg: clap::Arg) -> clap::Arg {
+        let is_hidden = ["snapshot", "size", "undo", "renew", "strict"].contains(&arg.get_id().as_str());
+        arg.hide(is_hidden)
+    }
+
+    /// Returns the arguments of `deploy --undo` for those of `rollback`.
+    pub(super) fn of_rollback(&self) -> Result<Self, Failure> {
+        if self.snapshot.is_some() || self.size.is_some() || self.renew {
+            let text = "rollback only returns to the previous version. For any other, run `dropscale deploy NAME`";
+            return Err(Failure::new(Exit::Usage, text));
+        }
+        Ok(Self { undo: true, ..self.clone() })
+    }
+
     /// Returns what the arguments ask for, or `None` if there is nothing to undo. `image` is the snapshot that they name.
     pub(super) fn deployment(
         &self,

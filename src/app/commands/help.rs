@@ -61,7 +61,7 @@ const SECTIONS: [HelpSection; 6] = [
         common: &["up", "down", "scale", "auto", "pause", "resume"],
         rare: &["limits", "backtest"],
     },
-    HelpSection { title: "Release", common: &["deploy"], rare: &["hosts"] },
+    HelpSection { title: "Release", common: &["deploy", "rollback"], rare: &["hosts"] },
     HelpSection {
         title: "Debug",
         common: &["logs", "ssh", "run"],

@@ -103,6 +103,9 @@ pub enum CliCommand {
     Reboot(reboot::RebootArgs),
     /// List the droplets for a deploy tool, such as Ansible
     Hosts(hosts::HostsArgs),
+    /// Roll back to the previous version, like `deploy --undo`
+    #[command(mut_args = DeployArgs::hide_for_rollback)]
+    Rollback(DeployArgs),
 }
 
 #[cfg(test)]

@@ -146,6 +146,7 @@ impl Invocation<'_> {
             C::PowerOn(args) => operate(OperationKind::POWER_ON, Some(&args.name), args.yes),
             C::Reboot(args) => self.change(async |it| reboot::run(args, it, console).await),
             C::Deploy(args) => self.change(async |it| deploy::run(args, it, console).await),
+            C::Rollback(args) => self.dispatch(&C::Deploy(args.of_rollback()?)),
             C::Hosts(args) => self.watch(args.target(), async |it| hosts::run(args, it, console).await),
             C::Scale(args) => self.change(async |it| scale::set_count(args, it, console).await),
             C::Auto(args) if args.watch => block_on(service::run(args, global, environment, console)),
