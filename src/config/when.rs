@@ -63,13 +63,14 @@ impl When {
             TimeUse::Pause => parse_duration(text).map(Moment::After).or_else(|_| Moment::parse(text)),
         };
         if let Some(moment) = moment.ok().or_else(|| parse_offset(text, purpose)) {
-            return Ok(Self { form: TimeForm::Moment(moment), note: other_meaning(text, moment) });
+            return Ok(Self { form: TimeForm::Moment(moment), note: other_meaning(text, moment, purpose) });
         }
-        let words = TimeWords::parse(text).map_err(|why| {
+        let mut words = TimeWords::parse(text).map_err(|why| {
             let day = if purpose == TimeUse::Since { "yesterday" } else { "tomorrow" };
             format!("{text:?} is not a time{why}. Examples: 2h, 6pm, \"{day} 06:00\", \"2026-11-28 06:00 UTC\"")
         })?;
-        Ok(Self { form: TimeForm::Words(words), note: None })
+        words.is_end_of_day = words.says_midnight && words.has_day() && purpose != TimeUse::Since;
+        Ok(Self { note: words.other_meaning(text, purpose), form: TimeForm::Words(words) })
     }
 
     pub fn duration(&self) -> Option<std::time::Duration> {
@@ -109,7 +110,11 @@ fn parse_offset(text: &str, purpose: TimeUse) -> Option<Moment> {
     parse_duration(one.as_deref().unwrap_or(rest)).ok().map(Moment::After)
 }
 
-fn other_meaning(text: &str, moment: Moment) -> Option<String> {
+fn start_of_day_note(text: &str) -> String {
+    format!("{text} was read as the start of that day. For its end, write \"{text} midnight\"")
+}
+
+fn other_meaning(text: &str, moment: Moment, purpose: TimeUse) -> Option<String> {
     let is_number = text.bytes().all(|c| c.is_ascii_digit());
     let (taken, other) = match moment {
         Moment::After(time) if is_number && !time.is_zero() => {
@@ -122,6 +127,7 @@ fn other_meaning(text: &str, moment: Moment) -> Option<String> {
             parse_time_of_day(&clock).filter(|_| text.ends_with(|c: char| c.is_ascii_digit()))?;
             (format!("a duration of {}", format_duration(time)), format!("the time of day, write \"at {clock}\""))
         }
+        Moment::At(_) if purpose != TimeUse::Since && !text.contains(':') => return Some(start_of_day_note(text)),
         // `18:00` is clearly a time of day, so it needs no note.
         Moment::TimeOfDay(time) if text.matches(':').count() == 2 || text.len() == 4 && text.contains(':') => {
             let duration = format_duration(time.duration_since(Time::midnight()).unsigned_abs());
@@ -144,6 +150,10 @@ struct TimeWords {
     day: Option<i8>,
     time: Option<Time>,
     zone: Option<TimeZone>,
+    says_midnight: bool,
+    says_tonight: bool,
+    /// Whether it is the midnight after the day.
+    is_end_of_day: bool,
 }
 
 fn set<T>(place: &mut Option<T>, value: T) -> Option<()> {
@@ -162,28 +172,48 @@ impl TimeWords {
         let mut parts = Self::default();
         let mut words = text.split([' ', ',']).filter(|word| !word.is_empty()).peekable();
         while let Some(word) = words.next() {
-            let half = words.next_if(|next| ["am", "pm"].contains(&&*next.to_lowercase().replace('.', "")));
-            let word = format!("{word}{}", half.unwrap_or_default());
+            let is_half = |next: &str| ["am", "pm"].contains(&&*next.to_lowercase().replace('.', ""));
+            let is_offset =
+                |next: &str| ["UTC", "GMT"].contains(&&*word.to_uppercase()) && next.starts_with(['+', '-']);
+            let word = format!("{word}{}", words.next_if(|next| is_half(next) || is_offset(next)).unwrap_or_default());
             if parts.add(&word).is_none() {
                 return Err(explain(&word, word != text));
             }
         }
-        let has_day = parts.days_from_today.is_some() || parts.weekday.is_some() || parts.day.is_some();
         let is_whole = parts.month.is_some() == parts.day.is_some()
             && (parts.year.is_none() || parts.day.is_some())
             && (parts.direction.is_none() || parts.weekday.is_some())
-            && (has_day || parts.time.is_some());
+            && (parts.has_day() || parts.time.is_some());
         if is_whole { Ok(parts) } else { Err(String::new()) }
+    }
+
+    fn has_day(&self) -> bool {
+        self.days_from_today.is_some() || self.weekday.is_some() || self.day.is_some()
+    }
+
+    /// A day has two midnights, and a day without a time could mean either.
+    fn other_meaning(&self, text: &str, purpose: TimeUse) -> Option<String> {
+        match (self.says_midnight, purpose) {
+            _ if !self.has_day() || self.says_tonight => None,
+            (true, TimeUse::Since) => {
+                Some(format!("{text} was read as the start of that day. For its end, name the next day"))
+            }
+            (true, _) => Some(format!("{text} was read as the end of that day. For its start, write 00:00")),
+            (false, TimeUse::Since) => None,
+            (false, _) => self.time.is_none().then(|| start_of_day_note(text)),
+        }
     }
 
     fn add(&mut self, word: &str) -> Option<()> {
         let lower = word.to_lowercase();
+        self.says_midnight |= lower.starts_with("midnight");
+        self.says_tonight |= lower == "tonight";
         let digits = ["st", "nd", "rd", "th", "."].iter().find_map(|end| lower.strip_suffix(end)).unwrap_or(&lower);
         let number: Option<i16> = digits.parse().ok().filter(|_| digits.starts_with(|c: char| c.is_ascii_digit()));
         match (lower.as_str(), number) {
             ("at" | "on" | "until" | "since" | "this" | "of", _) => Some(()),
             ("yesterday", _) => set(&mut self.days_from_today, -1),
-            ("today", _) => set(&mut self.days_from_today, 0),
+            ("today" | "tonight", _) => set(&mut self.days_from_today, 0),
             ("tomorrow", _) => set(&mut self.days_from_today, 1),
             ("last", _) => set(&mut self.direction, -1),
             ("next", _) => set(&mut self.direction, 1),
@@ -229,7 +259,12 @@ impl TimeWords {
             self.weekday.is_none_or(|it| it == date.weekday())
                 && self.month.zip(self.day).is_none_or(|it| it == (date.month(), date.day()))
         };
-        let at = |date: Date| zone.to_timestamp(date.to_datetime(self.time.unwrap_or(Time::midnight()))).ok();
+        // `tonight 2am` is after midnight.
+        let is_next_day = self.is_end_of_day || (self.says_tonight && self.time.is_none_or(|time| time.hour() < 12));
+        let at = |date: Date| {
+            let date = if is_next_day { date.tomorrow().ok()? } else { date };
+            zone.to_timestamp(date.to_datetime(self.time.unwrap_or(Time::midnight()))).ok()
+        };
         let after = |days: i32| today.checked_add(days.days()).ok();
         match (self.days_from_today, self.year) {
             (Some(days), _) => at(after(days).filter(fits)?),
@@ -304,7 +339,19 @@ mod tests {
                 "26-11-27 06:00",
                 "Fri Nov 27 05:00:00 UTC 2026|Fri, 27 Nov 2026 05:00:00 +0000|27/Nov/2026:05:00:00 +0000",
             ),
-            ("26-11-27 00:00", "tomorrow|midnight|12am|friday"),
+            (
+                "26-11-27 00:00",
+                "tomorrow|midnight|12am|friday|tonight|midnight tonight|today midnight|Thursday midnight",
+            ),
+            (
+                "26-11-28 00:00",
+                "Friday midnight|midnight on fri|tomorrow at midnight|2026-11-27 midnight|Nov 27 midnight UTC+1",
+            ),
+            (
+                "26-11-26 18:00",
+                "6pm UTC+1|18:00 GMT+1|6pm utc +1|12:00 UTC-5|22:30 UTC+5:30|2026-11-26 18:00 UTC+1|6pm tonight",
+            ),
+            ("26-11-27 02:00", "tonight 2am"),
             ("26-11-27 12:00", "noon|12pm"),
             ("26-12-03 18:00", "next thursday 6pm"),
             ("28-02-29 00:00", "Feb 29"),
@@ -350,6 +397,10 @@ mod tests {
         assert_eq!(note("18:00:00", TimeUse::Until), "18:00:00 was read as a time of day. For a duration, write 18h");
         assert_eq!(note("1:30", TimeUse::Pause), "1:30 was read as a time of day. For a duration, write 1h30m");
         assert_eq!(note("90", TimeUse::Since), "90 was read as seconds (1m 30s). For minutes, write 90m");
+        assert!(note("Friday midnight", TimeUse::Until).contains("the end of that day"));
+        for day in ["Friday", "2026-11-27"] {
+            assert!(note(day, TimeUse::Pause).ends_with(&format!("For its end, write \"{day} midnight\"")));
+        }
         assert!(note("18h30", TimeUse::Pause).ends_with("\"at 18:30\""));
         assert_eq!(["18:00", "2h", "1h30m", "6pm"].map(|text| note(text, TimeUse::Pause)), [""; 4]);
     }

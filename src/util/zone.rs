@@ -29,10 +29,12 @@ const ABBREVIATIONS: [(i32, &str); 23] = [
     (780, "NZDT"),
 ];
 
-/// Returns the zones that the start of a text can mean, and the rest: `Z`, `-03`, `+01:00`, `GMT+0100`, `CET` or `America/Chicago`.
+/// Returns the zones that the start of a text can mean, and the rest: `Z`, `-03`, `+01:00`, `GMT+0100`, `UTC+1`, `CET` or `America/Chicago`.
 pub fn split_zone(text: &str) -> (Vec<TimeZone>, &str) {
     let start = text.strip_prefix(' ').unwrap_or(text);
-    if let Some((offset, rest)) = split_offset(start.trim_start_matches("GMT").trim_start_matches("UTC")) {
+    let after_name = start.strip_prefix("GMT").or_else(|| start.strip_prefix("UTC"));
+    if let Some((offset, rest)) = split_offset(after_name.unwrap_or(start)).or_else(|| split_short_offset(after_name?))
+    {
         return (vec![offset.to_time_zone()], rest);
     }
     let (name, rest) =
@@ -47,10 +49,21 @@ pub fn split_zone(text: &str) -> (Vec<TimeZone>, &str) {
 /// Parses `-03`, `+0100` or `+01:00` at the start of a text.
 pub fn split_offset(text: &str) -> Option<(Offset, &str)> {
     let (hours, rest) = split_two_digits(text.strip_prefix(['+', '-'])?)?;
-    let (minutes, rest) = split_two_digits(rest.strip_prefix(':').unwrap_or(rest)).unwrap_or((0, rest));
+    split_minutes(text.starts_with('-'), hours, rest)
+}
+
+/// Parses `+1` or `-3:30`. Only the name of a zone before it tells it from other numbers.
+fn split_short_offset(text: &str) -> Option<(Offset, &str)> {
+    let (hour, rest) = text.strip_prefix(['+', '-'])?.split_at_checked(1)?;
+    let is_short = !rest.starts_with(|c: char| c.is_ascii_digit() || c == '.');
+    split_minutes(text.starts_with('-'), hour.parse().ok().filter(|_| is_short)?, rest)
+}
+
+fn split_minutes(is_west: bool, hours: i32, text: &str) -> Option<(Offset, &str)> {
+    let (minutes, rest) = split_two_digits(text.strip_prefix(':').unwrap_or(text)).unwrap_or((0, text));
     let offset = Offset::from_seconds(hours * 3600 + minutes * 60).ok()?;
     let is_valid = hours <= 14 && minutes < 60 && !rest.starts_with(char::is_alphanumeric);
-    is_valid.then_some((if text.starts_with('-') { -offset } else { offset }, rest))
+    is_valid.then_some((if is_west { -offset } else { offset }, rest))
 }
 
 fn split_two_digits(text: &str) -> Option<(i32, &str)> {
