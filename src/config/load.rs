@@ -288,7 +288,7 @@ fn check_overlap(clusters: &[ClusterConfig], input: &mut Input<'_>) {
         if tag.is_empty() || prefix.is_empty() {
             continue;
         }
-        if let Some(other) = tags.insert(tag, name) {
+        if let Some(other) = tags.insert(tag.to_ascii_lowercase(), name) {
             let origin = cluster.settings.iter().find(|setting| setting.key == "tag").map(|tag| tag.origin.clone());
             let text = format!("clusters {other:?} and {name:?} have the same tag {tag:?}. Each cluster needs its own");
             input.problems.push(ConfigError { origin, text });

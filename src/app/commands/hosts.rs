@@ -187,7 +187,8 @@ async fn choose_in_group<'a>(observation: &'a Observation, watched: &WatchedGrou
 fn has_all_clones(group: &GroupId, resources: &Resources) -> bool {
     let GroupId::Tag(tag) = group else { return group.is_droplet() };
     let is_missing = |droplet: &Droplet| {
-        let is_clone = droplet.tags.iter().any(|own| owning_cluster(own) == Some(tag));
+        let is_clone =
+            droplet.tags.iter().filter_map(|own| owning_cluster(own)).any(|own| own.eq_ignore_ascii_case(tag));
         is_clone && !droplet.has_tag(tag) && !Stage::of_operation(droplet).is_some_and(Stage::is_going)
     };
     !resources.droplets.values().any(is_missing)

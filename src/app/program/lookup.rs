@@ -131,7 +131,7 @@ async fn find_beside_clusters(
     let listing = account.list(console).await?;
     let is_droplet = listing.resources.droplets.values().any(|droplet| droplet.name == name);
     // Its tag would bypass the cluster's settings, and its rules for guests.
-    if !is_droplet && config.clusters.iter().any(|cluster| cluster.spec.name == name) {
+    if !is_droplet && config.clusters.iter().any(|cluster| cluster.spec.name.eq_ignore_ascii_case(name)) {
         return Err(usage(format!("{name:?} is a cluster of the configuration. Select it with --cluster")));
     }
     let group = listing.find(name, wanted)?;
