@@ -1,9 +1,10 @@
 //! Compares what dropscale assumes about the API with a real account, for a report that people can publish.
 //!
 //! A report can only hold numbers and `&'static str`, so no text of a response can get into it: not even a field name, unless it is
-//! listed here. `survey` sends the requests. `fields`, `lists` and `metrics` check the responses, and `lateness` measures a rehearsal.
+//! listed here. `survey` sends the requests. `fields`, `lists`, `metrics` and `insights` check the responses, and `lateness` measures a rehearsal.
 
 mod fields;
+mod insights;
 mod lateness;
 mod lists;
 mod metrics;
@@ -97,6 +98,7 @@ impl ApiReport {
         let (account, mut assumptions) = fields::check(&mut survey).await;
         assumptions.extend(lists::check(&mut survey, &account).await);
         assumptions.extend(metrics::check(&mut survey, &account).await);
+        assumptions.extend(insights::check(&survey, &account).await);
         assumptions.splice(..0, survey.check());
         assumptions.extend(LagMeter::default().check(&Durations::new()));
         Ok(Self {

@@ -58,9 +58,13 @@ impl<'a> Survey<'a> {
         self.exchanges.iter().filter_map(|exchange| Some(&exchange.error.as_ref()?.kind))
     }
 
+    pub fn has_given_up(&self) -> bool {
+        self.errors().filter(|kind| **kind == CloudErrorKind::Unreachable).count() >= MAX_UNANSWERED
+    }
+
     /// Makes a call of one request, and records how it went.
     pub async fn call<T>(&mut self, name: Word, call: impl Future<Output = Result<T, CloudError>>) -> Option<T> {
-        if self.errors().filter(|kind| **kind == CloudErrorKind::Unreachable).count() >= MAX_UNANSWERED {
+        if self.has_given_up() {
             return None;
         }
         let (started_at, sent) = (Instant::now(), self.client.usage().sent);
