@@ -19,8 +19,8 @@ use crate::app::program::session::Session;
 use crate::app::service::send_test;
 use crate::config::{Origin, Receiver};
 use crate::control::doctor::{
-    Diagnosis, Facts, MissingScopes, Program, Topic, check_by_login, check_databases, check_unneeded_snapshots,
-    diagnose,
+    Diagnosis, Facts, MissingScopes, Program, Topic, check_by_login, check_certificates, check_databases,
+    check_unneeded_snapshots, diagnose,
 };
 use crate::control::next::Goal;
 use crate::control::observe::read_unneeded_snapshots;
@@ -184,6 +184,7 @@ async fn check_account(session: &Session, observation: &Observation) -> Vec<Diag
         Ok(databases) => check_databases(&databases.unwrap_or_default(), observation, spec),
         Err(error) => vec![Diagnosis::of_unread_databases(&error.to_string())],
     };
+    found.extend(check_certificates(client, observation).await);
     let unneeded = read_unneeded_snapshots(client, observation, spec, &retention).await;
     found.extend(check_unneeded_snapshots(unneeded, &retention));
     if retention.keep.is_some() && !session.config.read_only && !client.may_delete_snapshots().await {

@@ -16,6 +16,7 @@ use crate::app::program::json::StatusValues;
 use crate::app::program::options::OutputFormat;
 use crate::app::program::session::Session;
 use crate::app::program::subject::Subject;
+use crate::control::observe::CertificateWatch;
 use crate::control::worker::{Evaluation, Outage};
 use crate::io::cloud::{CloudError, DynCloud};
 use crate::model::cluster::{Observation, Problem};
@@ -33,10 +34,11 @@ pub struct StatusArgs {
 pub async fn run(args: &StatusArgs, subject: Subject<'_>, console: Console) -> Result<Exit, Failure> {
     match subject {
         Subject::Cluster(session) => {
-            let mut controller = session.status_controller();
+            let (mut controller, mut certificates) = (session.status_controller(), CertificateWatch::default());
             let read = async || {
                 let evaluation = controller.evaluate().await?;
-                let status = status(&evaluation, session);
+                let certificates = &certificates.check(&session.client, &evaluation.observation).await;
+                let status = StatusValues { certificates, ..status(&evaluation, session) };
                 Ok((json::status(status), text::status(status, console.style), Arc::clone(&evaluation.observation)))
             };
             show(args, subject, console, read).await
@@ -93,6 +95,7 @@ pub fn status<'a>(evaluation: &'a Evaluation, session: &'a Session) -> StatusVal
         policy: session.policy(),
         usage: session.client.usage(),
         command_flags: &session.command_flags,
+        certificates: &[],
     }
 }
 

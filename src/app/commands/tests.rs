@@ -102,6 +102,7 @@ impl Scene {
             policy: self.policy(),
             usage,
             command_flags: &self.flags,
+            certificates: &[],
         })
     }
 

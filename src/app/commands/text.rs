@@ -181,7 +181,7 @@ pub fn cost(cost: Cost) -> String {
 }
 
 pub fn status(
-    StatusValues { evaluation, spec, policy, usage, command_flags }: StatusValues<'_>,
+    StatusValues { evaluation, spec, policy, usage, command_flags, certificates }: StatusValues<'_>,
     style: Style,
 ) -> String {
     let Evaluation { observation, decision, findings, policy: in_force } = evaluation;
@@ -226,9 +226,9 @@ pub fn status(
             let _ = writeln!(text, "{}", safe(&command_flags.complete(&line), style));
         }
     }
-    for group in group_findings(findings.iter()) {
-        let (word, ink) = level(group.level());
-        let found = command_flags.complete(&group.text());
+    let groups = group_findings(findings.iter()).into_iter().map(|group| (group.level(), group.text()));
+    for (importance, found) in certificates.iter().map(|it| (it.level, it.text())).chain(groups) {
+        let ((word, ink), found) = (level(importance), command_flags.complete(&found));
         let _ = writeln!(text, "{}: {}", style.paint(ink, word), safe(&found, style));
     }
     let requests = format!("{} of {} API requests left this hour", usage.hour_left, usage.hour_limit);

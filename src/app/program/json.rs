@@ -12,7 +12,7 @@ use crate::control::scaling::{OperationState, Outcome};
 use crate::control::worker::Evaluation;
 use crate::io::cloud::Usage;
 use crate::model::cluster::{ClusterSpec, Member, Metric, Observation, Reading, seconds_left};
-use crate::model::findings::Finding;
+use crate::model::findings::{CertificateProblem, Finding};
 use crate::model::policy::{Policy, ScalingAction, Thresholds};
 use crate::model::release::ReleaseProgress;
 
@@ -73,9 +73,12 @@ pub struct StatusValues<'a> {
     pub usage: Usage,
     /// Flags to append to suggested commands, so that they reach the same cluster.
     pub command_flags: &'a ClusterFlags,
+    pub certificates: &'a [CertificateProblem],
 }
 
-pub fn status(StatusValues { evaluation, spec, policy, usage, command_flags }: StatusValues<'_>) -> Value {
+pub fn status(
+    StatusValues { evaluation, spec, policy, usage, command_flags, certificates }: StatusValues<'_>,
+) -> Value {
     let Evaluation { observation, decision, findings, .. } = evaluation;
     let droplet = |member: &Member| {
         let mut map = metrics(&member.droplet.name, true, |metric| member.readings.get(&metric).map(|r| r.value));
@@ -122,7 +125,7 @@ pub fn status(StatusValues { evaluation, spec, policy, usage, command_flags }: S
         "pauseRemaining": observation.pause().map_or(0, seconds_left),
         "decision": **decision,
         "next": { "state": next.key(), "text": command_flags.complete(&next.describe(situation)) },
-        "findings": findings.iter().map(finding).collect::<Vec<_>>(),
+        "findings": findings.iter().map(finding).chain(certificates.iter().map(CertificateProblem::to_json)).collect::<Vec<_>>(),
         "release": ReleaseProgress::new(observation, spec, &evaluation.policy),
         "usage": usage,
         "at": observation.at,

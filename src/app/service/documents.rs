@@ -51,6 +51,7 @@ pub fn status(config: &Config, state: &AppState) -> Result<Value, String> {
         policy,
         usage: state.usage,
         command_flags,
+        certificates: &[],
     }))
 }
 

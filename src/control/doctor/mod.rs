@@ -4,6 +4,7 @@
 //! `facts` reads what the checks need. The checks are pure functions, one file for each topic. Each returns typed values, which
 //! turn into a [`Diagnosis`] in one place.
 
+mod certificates;
 mod clock;
 mod clones;
 mod databases;
@@ -25,6 +26,7 @@ mod unneeded_snapshots;
 
 use std::cmp::Reverse;
 
+pub(crate) use certificates::check_certificates;
 pub(crate) use clones::clone_differences;
 pub(crate) use databases::check_databases;
 pub use facts::{Facts, Program};

@@ -6,7 +6,7 @@
 //! series into metrics, and `samples` keeps them. `health` reads the health checks, `load` calculates the past load.
 //! `own` reads the metrics of other sources, and `own_check` the health of droplets without a load balancer.
 //! `resolve` finds the resources that the configuration names, and `budget` limits how often detail pages are updated.
-//! `snapshots` reads what in the account uses them.
+//! `snapshots` reads what in the account uses them, and `certificates` those of the load balancer.
 //!
 //! `account` lists a whole account, `watched` reads the metrics of its groups, and `allowance` limits the requests of both.
 
@@ -15,6 +15,7 @@ mod account_tags;
 mod allowance;
 mod assemble;
 mod budget;
+mod certificates;
 mod convert;
 mod creation;
 pub(crate) mod health;
@@ -44,6 +45,7 @@ pub(crate) use account::{Gap, listing_requests, read_account};
 use account_tags::AccountTags;
 pub(crate) use allowance::Allowance;
 pub use budget::{detail_interval, steps_per_reading};
+pub(crate) use certificates::CertificateWatch;
 use creation::CreationTime;
 use futures::future::BoxFuture;
 use health::Checked;

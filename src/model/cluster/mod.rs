@@ -46,6 +46,7 @@ pub use releases::release::{
 };
 pub(crate) use releases::release::{deploying_tag, renewing_tag};
 pub use releases::verdict::{ReleaseFailure, Unchecked, Verdict};
+pub(crate) use resources::certificate::Certificate;
 pub(crate) use resources::database::{Database, TrustedSource};
 pub use resources::droplet::{Address, Droplet, DropletId, DropletStatus, IDLE_FREE_MEMORY, Image, Role, Size};
 pub use resources::firewall::Firewall;

@@ -3,6 +3,7 @@
 //! `kind` lists the problems, `check` and `droplet` find them, and `text` has their words. `release` has all three for releases, and
 //! `end` knows when a problem is over.
 
+mod certificate;
 mod check;
 mod droplet;
 mod end;
@@ -11,6 +12,7 @@ mod kind;
 mod release;
 mod text;
 
+pub(crate) use certificate::CertificateProblem;
 pub use check::{findings, other_limits};
 pub(crate) use check::{firewall_gaps, watched_findings};
 pub(crate) use droplet::{attach_command, power_on_command};

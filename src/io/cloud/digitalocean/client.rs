@@ -20,7 +20,7 @@ use crate::io::cloud::{
     RebootMethod, RecentRequests, Result, ServerClock, SnapshotListing, SshKey, TagSummary, Usage, Window,
 };
 use crate::model::cluster::{
-    Droplet, DropletId, DropletSeries, Firewall, Health, Image, InvoiceItem, LabelledSeries, LoadBalancer,
+    Certificate, Droplet, DropletId, DropletSeries, Firewall, Health, Image, InvoiceItem, LabelledSeries, LoadBalancer,
     LoadBalancerId, LoadBalancerSeries, Pool, PoolEvent, Size,
 };
 use crate::util::sort::Sort;
@@ -34,14 +34,14 @@ const BALANCERS_PER_PAGE: u32 = 50;
 #[derive(Clone)]
 pub struct Client {
     pub(super) connection: Connection,
-    /// The creation times of the load balancers that were read.
-    balancer_times: Arc<Mutex<BTreeMap<LoadBalancerId, Timestamp>>>,
+    /// The details of the load balancers as they were last read.
+    balancers: Arc<Mutex<BTreeMap<LoadBalancerId, wire::BalancerDetails>>>,
 }
 
 impl Client {
     /// Creates a client without sending a request. Fails if the token has invalid characters.
     pub fn new(options: ClientOptions) -> Result<Self> {
-        Ok(Self { connection: Connection::new(options)?, balancer_times: Arc::default() })
+        Ok(Self { connection: Connection::new(options)?, balancers: Arc::default() })
     }
 
     /// Returns the droplet actions among the account's last 200 actions. Deleted droplets are included. Needs the scope
@@ -122,10 +122,18 @@ impl Client {
         item.map_err(|message| self.connection.invalid_response(&request, status, &message))
     }
 
-    fn remember_time(&self, wire::DatedBalancer { balancer, created_at }: wire::DatedBalancer) -> LoadBalancer {
-        let mut times = self.balancer_times.lock().unwrap_or_else(PoisonError::into_inner);
-        times.extend(created_at.map(|at| (balancer.id.clone(), at)));
+    fn remember(&self, (balancer, details): (LoadBalancer, wire::BalancerDetails)) -> LoadBalancer {
+        self.balancers.lock().unwrap_or_else(PoisonError::into_inner).insert(balancer.id.clone(), details);
         balancer
+    }
+
+    pub(crate) fn balancer_details(&self, id: &LoadBalancerId) -> wire::BalancerDetails {
+        self.balancers.lock().unwrap_or_else(PoisonError::into_inner).get(id).cloned().unwrap_or_default()
+    }
+
+    pub(crate) async fn certificate(&self, id: &str) -> Result<Certificate> {
+        self.one::<wire::Certificate, _>(ApiRequest::get(&["certificates", id], "certificate:read"), "certificate")
+            .await
     }
 
     async fn series(&self, request: ApiRequest, window: Window) -> Result<Vec<LabelledSeries>> {
@@ -272,21 +280,21 @@ impl Cloud for Client {
     async fn load_balancers(&self) -> Result<Vec<LoadBalancer>> {
         let request = ApiRequest::get(&["load_balancers"], "load_balancer:read");
         let all = self.list::<wire::LoadBalancer, _>(request, "load_balancers", BALANCERS_PER_PAGE).await?;
-        Ok(all.into_iter().map(|balancer| self.remember_time(balancer)).collect())
+        Ok(all.into_iter().map(|balancer| self.remember(balancer)).collect())
     }
 
     async fn load_balancer(&self, id: &LoadBalancerId) -> Result<LoadBalancer> {
         let request = ApiRequest::get(&["load_balancers", &id.0], "load_balancer:read");
-        Ok(self.remember_time(self.one::<wire::LoadBalancer, _>(request, "load_balancer").await?))
+        Ok(self.remember(self.one::<wire::LoadBalancer, _>(request, "load_balancer").await?))
     }
 
     fn load_balancer_created_at(&self, id: &LoadBalancerId) -> Option<Timestamp> {
-        self.balancer_times.lock().unwrap_or_else(PoisonError::into_inner).get(id).copied()
+        self.balancer_details(id).created_at
     }
 
     async fn create_load_balancer(&self, new: &NewLoadBalancer) -> Result<LoadBalancer> {
         let request = ApiRequest::create_load_balancer(new);
-        Ok(self.remember_time(self.one::<wire::LoadBalancer, _>(request, "load_balancer").await?))
+        Ok(self.remember(self.one::<wire::LoadBalancer, _>(request, "load_balancer").await?))
     }
 
     async fn attach(&self, id: &LoadBalancerId, droplets: &[DropletId]) -> Result<()> {

@@ -9,7 +9,9 @@ mod series;
 
 pub use droplet::Droplet;
 pub use pool::{Pool, PoolEvent, PoolMember};
-pub use resources::{Account, Action, DatedBalancer, Firewall, Image, InvoiceItem, LoadBalancer, Size, Tag};
+pub use resources::{
+    Account, Action, BalancerDetails, Certificate, Firewall, Image, InvoiceItem, LoadBalancer, Size, Tag,
+};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 pub use series::parse as parse_series;

@@ -1,5 +1,7 @@
 //! Load balancers, images, actions, tags and the account.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
@@ -49,6 +51,8 @@ struct ForwardingRule {
     entry_protocol: String,
     #[serde(default, deserialize_with = "optional")]
     tls_passthrough: bool,
+    #[serde(default, deserialize_with = "optional")]
+    certificate_id: String,
 }
 
 impl LoadBalancer {
@@ -103,17 +107,45 @@ impl TryFrom<LoadBalancer> for cluster::LoadBalancer {
     }
 }
 
-/// A load balancer with the time of its creation.
-pub struct DatedBalancer {
-    pub balancer: cluster::LoadBalancer,
+/// What the released type of a load balancer has no field for.
+#[derive(Clone, Default)]
+pub struct BalancerDetails {
     pub created_at: Option<Timestamp>,
+    /// That of a certificate from Let's Encrypt changes with each renewal.
+    pub certificate_ids: BTreeSet<String>,
 }
 
-impl TryFrom<LoadBalancer> for DatedBalancer {
+impl TryFrom<LoadBalancer> for (cluster::LoadBalancer, BalancerDetails) {
     type Error = String;
 
     fn try_from(wire: LoadBalancer) -> Result<Self, String> {
-        Ok(Self { created_at: wire.created_at, balancer: wire.try_into()? })
+        let ids = wire.forwarding_rules.iter().map(|rule| rule.certificate_id.clone()).filter(|id| !id.is_empty());
+        let details = BalancerDetails { created_at: wire.created_at, certificate_ids: ids.collect() };
+        Ok((wire.try_into()?, details))
+    }
+}
+
+#[derive(Deserialize)]
+pub struct Certificate {
+    name: String,
+    #[serde(default, deserialize_with = "optional")]
+    not_after: Option<Timestamp>,
+    #[serde(default, deserialize_with = "optional")]
+    state: String,
+    #[serde(rename = "type", default, deserialize_with = "optional")]
+    kind: String,
+}
+
+impl TryFrom<Certificate> for cluster::Certificate {
+    type Error = String;
+
+    fn try_from(Certificate { name, not_after, state, kind }: Certificate) -> Result<Self, String> {
+        // Before it is issued, the time can be that of the year 1.
+        let expires_at = not_after.filter(|at| *at > Timestamp::UNIX_EPOCH);
+        if expires_at.is_none() && !["pending", "error"].contains(&state.as_str()) {
+            return Err("it has no expiry date".to_owned());
+        }
+        Ok(Self { name, expires_at, is_managed: kind == "lets_encrypt", has_failed: state == "error" })
     }
 }
 

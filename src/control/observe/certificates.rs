@@ -1,0 +1,53 @@
+//! The certificates of a cluster's load balancer. They change rarely, so each is read four times a day.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::io::cloud::digitalocean::Client;
+use crate::io::cloud::{CloudError, DynCloud};
+use crate::model::cluster::{Certificate, Observation};
+use crate::model::findings::CertificateProblem;
+
+const INTERVAL: Duration = Duration::from_secs(6 * 3600);
+const RETRY_INTERVAL: Duration = Duration::from_secs(3600);
+
+#[derive(Debug, Default)]
+pub(crate) struct CertificateWatch {
+    /// By their IDs. A renewal changes the ID, and a replaced certificate is forgotten at once.
+    known: BTreeMap<String, KnownCertificate>,
+}
+
+#[derive(Debug, Default)]
+struct KnownCertificate {
+    /// The last response, which still counts after an error.
+    certificate: Option<Certificate>,
+    error: Option<CloudError>,
+    due_at: Timestamp,
+}
+
+impl CertificateWatch {
+    /// Reads what is due. The client has just read the load balancer of the observation.
+    pub async fn check(&mut self, client: &Client, observation: &Observation) -> Vec<CertificateProblem> {
+        let balancer = observation.load_balancer.as_ref();
+        let ids = balancer.map(|balancer| client.balancer_details(&balancer.id).certificate_ids).unwrap_or_default();
+        self.known.retain(|id, _| ids.contains(id));
+        let now = client.clock().now();
+        for id in ids {
+            let known = self.known.entry(id.clone()).or_default();
+            if now >= known.due_at {
+                known.error = client.certificate(&id).await.map(|read| known.certificate = Some(read)).err();
+                let wait =
+                    if known.error.as_ref().is_some_and(CloudError::is_transient) { RETRY_INTERVAL } else { INTERVAL };
+                known.due_at = now.checked_add(wait).unwrap_or(now);
+            }
+        }
+        self.known.values().filter_map(|known| CertificateProblem::find(known.certificate.as_ref()?, now)).collect()
+    }
+
+    /// Returns why a certificate could not be read.
+    pub fn error(&self) -> Option<&CloudError> {
+        self.known.values().find_map(|known| known.error.as_ref())
+    }
+}

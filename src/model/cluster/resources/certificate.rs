@@ -1,0 +1,13 @@
+//! The TLS certificates of a load balancer. One that has expired takes the whole cluster down.
+
+use jiff::Timestamp;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Certificate {
+    pub name: String,
+    /// `None` until Let's Encrypt has issued it.
+    pub expires_at: Option<Timestamp>,
+    /// Whether it is from Let's Encrypt, so that DigitalOcean renews it.
+    pub is_managed: bool,
+    pub has_failed: bool,
+}
