@@ -82,5 +82,5 @@ pub fn run(
     let runtime = tokio::runtime::Builder::new_current_thread().build().map_err(TuiError::Terminal)?;
     let pass = move || runtime.block_on(convert(received, commands, Command::describing));
     thread::Builder::new().name("commands".to_owned()).spawn(pass).map_err(TuiError::Terminal)?;
-    show(state, sender, options, None, palette::parse)
+    show(state, watch::channel(Arc::default()).1, sender, options, None, palette::parse)
 }

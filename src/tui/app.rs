@@ -30,7 +30,7 @@ use super::replay_feed::RecordedPast;
 use super::tab::Tab;
 use super::view::{Context, Settings, Targets, Task, View};
 use crate::config::keymap::KeyAction;
-use crate::control::worker::{AppState, ClusterState, Command};
+use crate::control::worker::{AppState, ClusterState, Command, Reviews};
 use crate::model::cluster::DropletId;
 
 /// What all views see.
@@ -45,11 +45,12 @@ struct AppShared {
     past: Option<RecordedPast>,
     targets: RefCell<Targets>,
     parse_command: CommandParser,
+    reviews: Reviews,
 }
 
 impl AppShared {
     fn context<'a>(&'a self, filter: &'a str) -> Context<'a> {
-        let Self { options, state, settings, now, is_paused, live, past, targets, parse_command } = self;
+        let Self { options, state, settings, now, is_paused, live, past, targets, parse_command, reviews } = self;
         let cluster = state.cluster(settings.cluster);
         Context {
             state,
@@ -63,6 +64,7 @@ impl AppShared {
             recorded: past.as_ref().filter(|past| past.cluster == settings.cluster),
             targets,
             parse_command: *parse_command,
+            reviews,
         }
     }
 }
@@ -130,6 +132,7 @@ impl App {
             past: None,
             targets: RefCell::default(),
             parse_command,
+            reviews: Reviews::default(),
         };
         let mut app = Self {
             shared,
@@ -160,6 +163,10 @@ impl App {
             app.tasks.push(Task::Send(Command::Focus { cluster: app.shared.settings.cluster }));
         }
         app
+    }
+
+    pub(crate) fn set_reviews(&mut self, reviews: Reviews) {
+        self.shared.reviews = reviews;
     }
 
     /// Uses changed options from now on.

@@ -19,7 +19,7 @@ use super::terminal::{self, Control, TerminalSession, Tty, TuiError};
 use super::view::Task;
 use super::{App, Options, export};
 use crate::control::recording::Recorder;
-use crate::control::worker::{AppState, Command};
+use crate::control::worker::{AppState, Command, Reviews};
 use crate::io::logs::LogBatch;
 use crate::io::ssh::retry_logins;
 use crate::model::cluster::Droplet;
@@ -47,8 +47,9 @@ impl TuiExit {
 
 /// Runs the interface until the user quits, a signal arrives, or the terminal is gone. Call it on the main thread and outside of
 /// any runtime. A signal ends the process within two seconds, even if this thread is stuck in a write.
-pub fn show(
+pub(crate) fn show(
     state: watch::Receiver<Arc<AppState>>,
+    reviews: watch::Receiver<Reviews>,
     commands: mpsc::Sender<Command>,
     options: watch::Receiver<Options>,
     recorder: Option<Arc<Recorder>>,
@@ -64,7 +65,7 @@ pub fn show(
     terminal::watch_hangup(Arc::clone(&tty), send_control.clone()).map_err(TuiError::Terminal)?;
     terminal::read_input(tty, send_input, send_control).map_err(TuiError::Terminal)?;
     let event_loop = EventLoop::new(session, state, commands, options, parse_command);
-    runtime.block_on(EventLoop { replay, ..event_loop }.run(input, control))
+    runtime.block_on(EventLoop { replay, ..event_loop }.run(input, control, reviews))
 }
 
 /// The name of a saved file, or the error.
@@ -119,6 +120,7 @@ impl EventLoop {
         mut self,
         mut input: mpsc::Receiver<Event>,
         mut control: mpsc::Receiver<Control>,
+        mut reviews: watch::Receiver<Reviews>,
     ) -> Result<TuiExit, TuiError> {
         let commands = self.commands.clone();
         loop {
@@ -167,6 +169,10 @@ impl EventLoop {
                 }
                 Ok(()) = self.options.changed() => {
                     self.app.set_options(self.options.borrow_and_update().clone());
+                    self.needs_redraw = true;
+                }
+                Ok(()) = reviews.changed() => {
+                    self.app.set_reviews(Arc::clone(&reviews.borrow_and_update()));
                     self.needs_redraw = true;
                 }
                 Some(saved) = self.saved.1.recv() => {

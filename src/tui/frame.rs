@@ -77,7 +77,7 @@ pub fn draw_toast(frame: &mut Frame, area: Rect, context: &Context, toast: &Toas
 
 /// Says that the terminal is too small, with the state of the cluster.
 pub fn draw_too_small(frame: &mut Frame, context: &Context) {
-    let status = Status::of_cluster(context.cluster).span(context.theme());
+    let status = Status::of_cluster(context).span(context.theme());
     let (width, height) = MIN_SIZE;
     let lines = [Line::from(status), Line::from(format!("dropscale needs {width}×{height}"))];
     for (line, row) in lines.into_iter().zip(frame.area().rows()) {

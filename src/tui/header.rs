@@ -119,7 +119,7 @@ fn describe_cluster(context: &Context, is_named_demo: bool) -> Line<'static> {
         None => fit(&cluster.spec.name, MAX_NAME),
     };
     let name = if is_named_demo { badge(" DEMO ", theme.capacity) } else { format!(" {name} ").bold().reversed() };
-    let mut spans = vec![name, " ".into(), Status::of_cluster(cluster).span(theme)];
+    let mut spans = vec![name, " ".into(), Status::of_cluster(context).span(theme)];
     if let Some(stale) = stale_for(cluster, context.now) {
         spans.push(Span::styled(format!("  data from {} ago", age(stale)), theme.warning).bold());
     }

@@ -7,12 +7,14 @@ use ratatui::style::{Style, Stylize};
 use ratatui::text::Span;
 
 use super::Theme;
+use super::view::Context;
 use crate::control::scaling::{OperationKind, Phase};
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{Absence, Health, LoadBalancer, Member, Stage, elapsed, plural};
-use crate::model::findings::{Level, group_findings};
+use crate::model::findings::{Finding, Level, group_findings};
 use crate::model::policy::{Decision, Refusal, ScalingAction};
+use crate::util::sort::Sort;
 
 /// A state in one or two words, with a symbol, so that the colour is not the only sign.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,7 +48,8 @@ impl Status {
     }
 
     /// Describes how a cluster is.
-    pub fn of_cluster(cluster: &ClusterState) -> Self {
+    pub fn of_cluster(context: &Context) -> Self {
+        let (cluster, certificates) = (context.cluster, context.certificate_problems());
         if let ConnectionState::Failing { kind, .. } = &cluster.connection {
             return Self::new(Level::Error, describe_failure(kind));
         }
@@ -63,7 +66,8 @@ impl Status {
         }
         let is_failing = |member: &&Member| member.health == Health::Unhealthy && member.is_in_rotation();
         let unhealthy = observation.members.iter().filter(is_failing).count();
-        let count = |level| cluster.findings.iter().filter(|finding| finding.level() == level).count();
+        let levels = || cluster.findings.iter().map(Finding::level).chain(certificates.iter().map(|it| it.level));
+        let count = |level| levels().filter(|other| *other == level).count();
         let (errors, warnings) = (count(Level::Error), count(Level::Warning));
         if errors > 0 {
             Self::new(Level::Error, plural(errors + warnings, "problem"))
@@ -160,6 +164,10 @@ pub fn connection_problem(cluster: &ClusterState) -> Option<(Level, String)> {
 }
 
 /// Returns the problems of a cluster, the most important first: each with its level and text.
-pub fn problems(cluster: &ClusterState) -> Vec<(Level, String)> {
-    group_findings(cluster.findings.iter()).iter().map(|group| (group.level(), group.text())).collect()
+pub fn problems(context: &Context) -> Vec<(Level, String)> {
+    let groups = group_findings(context.cluster.findings.iter());
+    let certificates = context.certificate_problems().iter().map(|it| (it.level, it.text()));
+    let mut all: Vec<_> = groups.iter().map(|group| (group.level(), group.text())).chain(certificates).collect();
+    all.stable_sort_by_key(|(level, _)| std::cmp::Reverse(*level));
+    all
 }

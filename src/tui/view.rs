@@ -20,8 +20,10 @@ use crate::config::column::{self, Column};
 use crate::config::keymap::{KeyAction, KeyContext};
 use crate::control::recording::LastWords;
 use crate::control::worker::{AppState, ClusterState, Command, cluster_flag};
+use crate::control::worker::{Review, Reviews};
 use crate::io::logs::LogBatch;
 use crate::model::cluster::{DropletId, Member, Metric};
+use crate::model::findings::CertificateProblem;
 use crate::model::findings::Level;
 use crate::util::text::capitalize;
 
@@ -142,11 +144,20 @@ pub struct Context<'a> {
     /// What can be clicked.
     pub targets: &'a RefCell<Targets>,
     pub(crate) parse_command: CommandParser,
+    pub(crate) reviews: &'a Reviews,
 }
 
 impl<'a> Context<'a> {
     pub fn theme(&self) -> &'a Theme {
         &self.options.theme
+    }
+
+    pub(crate) fn review(&self) -> Option<&'a Review> {
+        self.reviews.get(&self.cluster.spec.name).filter(|_| self.cluster.group.is_none())
+    }
+
+    pub(crate) fn certificate_problems(&self) -> &'a [CertificateProblem] {
+        self.review().map_or(&[], |review| &review.certificates)
     }
 
     /// Returns the live samples if an earlier moment is shown.

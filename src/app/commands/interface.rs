@@ -21,7 +21,7 @@ use crate::app::program::subject::Unconfigured;
 use crate::app::program::unfinished::unfinished;
 use crate::config::{self, Config, ConfigError, ConfigErrors, Environment, Flags, current_value};
 use crate::control::recording::{Recorder, record_state};
-use crate::control::worker::{self, AccountSetup, ClusterSetup, Command, Handle, Setup};
+use crate::control::worker::{self, AccountSetup, ClusterSetup, Command, Handle, Reviews, Setup, start_reviews};
 use crate::io::cloud::digitalocean::Client;
 use crate::io::hook::{Hooks, Processes};
 use crate::io::ssh::ConfiguredHooks;
@@ -89,9 +89,9 @@ fn watch_account(
     };
     let options = with_config(&account.config, options(global, Some(&account.config), environment, console)?);
     let command_flags = ClusterFlags::with_cluster(global, None).to_string();
-    let handle = start(&runtime, Arc::clone(&account.client), Arc::new(Processes), setup);
-    repeat_warnings(&handle, &account.config, global, environment);
-    show(runtime, &handle, watch::channel(Options { cluster, first_page, command_flags, ..options }).1, None)
+    let sources = start(&runtime, Arc::clone(&account.client), Arc::new(Processes), setup);
+    repeat_warnings(&sources.handle, &account.config, global, environment);
+    show(runtime, sources, watch::channel(Options { cluster, first_page, command_flags, ..options }).1, None)
 }
 
 fn show_clusters(
@@ -123,12 +123,12 @@ fn show_clusters(
     let (options, shown) =
         watch::channel(Options { cluster: config.selected(), shows_clusters, first_page, command_flags, ..options });
     let runtime = runtime()?;
-    let handle = start(&runtime, Arc::clone(&session.client), session.final_logs.clone(), setup);
-    repeat_warnings(&handle, config, global, environment);
+    let sources = start(&runtime, Arc::clone(&session.client), session.final_logs.clone(), setup);
+    repeat_warnings(&sources.handle, config, global, environment);
     let flags = Flags { any_cluster: true, ..global.flags.clone() };
     let source = (flags, environment.clone(), Arc::clone(&session.hooks));
-    runtime.spawn(follow_configuration(config.clone(), source, handle.commands.clone(), options));
-    show(runtime, &handle, shown, session.recorder.clone())
+    runtime.spawn(follow_configuration(config.clone(), source, sources.handle.commands.clone(), options));
+    show(runtime, sources, shown, session.recorder.clone())
 }
 
 /// Shows the warnings about which account is used on its page and in the selected cluster. The interface covers what was printed.
@@ -262,15 +262,22 @@ pub fn runtime() -> Result<Runtime, Failure> {
         .map_err(|error| Failure::new(Exit::Failed, format!("cannot start the async runtime: {error}")))
 }
 
-pub fn start(runtime: &Runtime, cloud: Arc<Client>, hooks: Arc<dyn Hooks>, setup: Setup) -> Handle {
+/// What the interface shows.
+pub struct Sources {
+    handle: Handle,
+    reviews: watch::Receiver<Reviews>,
+}
+
+pub fn start(runtime: &Runtime, cloud: Arc<Client>, hooks: Arc<dyn Hooks>, setup: Setup) -> Sources {
     let _context = runtime.enter();
-    worker::start(cloud, hooks, setup)
+    let handle = worker::start(Arc::clone(&cloud), Arc::clone(&hooks), setup);
+    Sources { reviews: start_reviews(cloud, Some(hooks), handle.state.clone()), handle }
 }
 
 /// Runs the interface until the user quits, and ends the worker.
 pub fn show(
     runtime: Runtime,
-    handle: &Handle,
+    Sources { handle, reviews }: Sources,
     options: watch::Receiver<Options>,
     recorder: Option<Arc<Recorder>>,
 ) -> Result<Exit, Failure> {
@@ -279,7 +286,8 @@ pub fn show(
     }
     let style = Style { ascii: options.borrow().ascii, ..Style::default() };
     let command_flags = options.borrow().command_flags.clone();
-    let shown = tui::show(handle.state.clone(), handle.commands.clone(), options, recorder, super::palette::parse);
+    let shown =
+        tui::show(handle.state.clone(), reviews, handle.commands.clone(), options, recorder, super::palette::parse);
     let state = handle.state.clone();
     let before = Arc::clone(&state.borrow());
     runtime.block_on(handle.stop(STOP_TIMEOUT));

@@ -1,17 +1,25 @@
 //! Deletes the older snapshots at the end of a release. The cluster is locked, so the lists are at least as new as the lock.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::run::DropletWork;
-use crate::control::observe::read_snapshot_uses;
-use crate::io::cloud::{CloudError, CloudErrorKind, DynCloud};
-use crate::model::cluster::Observation;
-use crate::model::release::{SnapshotRetention, UnneededSnapshot, has_ended_well};
+use super::{Change, Plan};
+use crate::control::observe::{SnapshotUsesError, read_snapshot_uses};
+use crate::io::cloud::{ApiRequest, CloudError, CloudErrorKind, DynCloud};
+use crate::model::cluster::{ClusterSpec, Observation};
+use crate::model::policy::Policy;
+use crate::model::release::{SnapshotRetention, SnapshotUses, UnneededSnapshot, has_ended_well};
 
-/// After this many deletions, the account is read again, because someone may have started to use one of the rest.
-const DELETIONS_PER_READ: usize = 10;
+/// After this time, the account is read again before a deletion, because someone may have started to use the snapshot.
+const LISTS_VALID_FOR: Duration = Duration::from_secs(30);
+
+/// How many reads in a row may take longer than that.
+const MAX_SLOW_READS: usize = 3;
+
+const TOO_SLOW: &str = "the account was not listed in time";
 
 /// Never fails, since the release has worked. Returns what was deleted and what was not, for its result.
 pub async fn delete_old_snapshots(work: &DropletWork<'_>, observation: &Observation) -> Option<String> {
@@ -19,7 +27,8 @@ pub async fn delete_old_snapshots(work: &DropletWork<'_>, observation: &Observat
     if retention.keep.is_none() || !has_ended_well(observation) {
         return None;
     }
-    let mut deletion = Deletion { work, tried: BTreeSet::new(), deleted: Vec::new(), problems: Vec::new() };
+    let mut deletion =
+        Deletion { work, slow_reads: 0, tried: BTreeSet::new(), deleted: Vec::new(), problems: Vec::new() };
     while deletion.delete_some(observation, &retention).await {}
     let deleted = UnneededSnapshot::names(&deletion.deleted);
     let deleted = (!deleted.is_empty()).then(|| format!("deleted older snapshots: {deleted}"));
@@ -28,6 +37,7 @@ pub async fn delete_old_snapshots(work: &DropletWork<'_>, observation: &Observat
 
 struct Deletion<'a> {
     work: &'a DropletWork<'a>,
+    slow_reads: usize,
     tried: BTreeSet<u64>,
     deleted: Vec<UnneededSnapshot>,
     problems: Vec<String>,
@@ -37,17 +47,22 @@ impl Deletion<'_> {
     /// Returns true if more may be left.
     async fn delete_some(&mut self, observation: &Observation, retention: &SnapshotRetention) -> bool {
         let (cloud, spec) = (&*self.work.run.cloud, &self.work.run.spec);
+        let read_at = Instant::now();
         let mut due = match timeout(spec.timing.attach + cloud.longest_wait(), read_snapshot_uses(cloud)).await {
             Ok(Ok(uses)) => uses.deletable(observation, spec, retention),
             Ok(Err(error)) => return self.give_up(&error.to_string()),
-            Err(_) => return self.give_up("the account was not listed in time"),
+            Err(_) => return self.give_up(TOO_SLOW),
         };
         due.retain(|snapshot| !self.tried.contains(&snapshot.image.id));
-        let has_more = due.len() > DELETIONS_PER_READ;
-        for snapshot in due.into_iter().take(DELETIONS_PER_READ) {
+        self.slow_reads += 1;
+        for snapshot in due {
             if let Err(error) = self.work.check_lock().await {
                 return self.give_up(&error.text());
             }
+            if read_at.elapsed() > LISTS_VALID_FOR {
+                return self.slow_reads < MAX_SLOW_READS || self.give_up(TOO_SLOW);
+            }
+            self.slow_reads = 0;
             self.tried.insert(snapshot.image.id);
             match cloud.delete_snapshot(snapshot.image.id).await {
                 Ok(()) => self.forget(snapshot).await,
@@ -60,7 +75,7 @@ impl Deletion<'_> {
                 Err(error) => self.warn(format!("cannot delete the snapshot {}: {error}", snapshot.image.name)),
             }
         }
-        has_more
+        false
     }
 
     async fn forget(&mut self, snapshot: UnneededSnapshot) {
@@ -78,7 +93,33 @@ impl Deletion<'_> {
 
     fn warn(&mut self, problem: String) {
         tracing::warn!(cluster = self.work.run.spec.name, "{problem}");
-        self.work.note(problem.clone());
         self.problems.push(problem);
+    }
+}
+
+impl Plan {
+    /// Adds the snapshots that a release would delete, and returns them.
+    pub(crate) fn add_deleted_snapshots(
+        &mut self,
+        uses: &Result<SnapshotUses, SnapshotUsesError>,
+        retention: &SnapshotRetention,
+        observation: &Observation,
+        settings: (&ClusterSpec, &Policy),
+    ) -> Vec<UnneededSnapshot> {
+        let deleted = match (&self.change, uses) {
+            (Change::Deploy(deployment), Ok(uses)) => {
+                uses.deletable_after(deployment, observation, settings, retention)
+            }
+            (Change::Deploy(deployment), Err(error)) if !deployment.is_undo() => {
+                self.warnings.push(format!("cannot tell which older snapshots the release deletes: {error}"));
+                Vec::new()
+            }
+            _ => Vec::new(),
+        };
+        if let Some(sentence) = UnneededSnapshot::describe_deletion(&deleted) {
+            self.add_line(&sentence);
+        }
+        self.requests.extend(deleted.iter().map(|it| ApiRequest::delete_snapshot(it.image.id)));
+        deleted
     }
 }

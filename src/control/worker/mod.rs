@@ -3,7 +3,7 @@
 //!
 //! [`start`] runs one `cluster_task` per cluster. `controller` reads a cluster and decides, and `operation` runs operations. `driver` is
 //! the loop of the commands, and `release` uses it for a whole release. `changes` finds what is worth an [`Event`], `detail` fetches more about the droplet that is shown, and
-//! `upgrade` adopts clones of version `2f7c62e`.
+//! `review` what changes rarely. `upgrade` adopts clones of version `2f7c62e`.
 
 mod account;
 mod changes;
@@ -19,6 +19,7 @@ mod operation;
 mod outage;
 mod presence;
 mod release;
+mod review;
 mod start;
 mod state;
 mod upgrade;
@@ -32,6 +33,7 @@ pub(crate) use driver::{Driver, DriverError, cancelled_by};
 pub use event::{Event, EventKind};
 pub use outage::{Outage, Retry};
 pub use release::{ReleaseEnd, ReleaseError};
+pub(crate) use review::{Review, Reviews, start_reviews};
 pub use start::{ClusterSetup, Handle, Setup, start};
 pub use state::{
     AppState, ClusterState, ConnectionState, DetailSeries, DropletDetail, FileSystem, PastMetrics, Quantity,

@@ -286,10 +286,18 @@ fn describe_request(request: &ApiRequest) -> String {
     format!("{request}{body}")
 }
 
+fn with_deleted_snapshots(mut plan: Plan, context: &Context) -> Plan {
+    let (cluster, snapshots) = (context.cluster, context.review().and_then(|review| review.snapshots.as_ref()));
+    if let (Some(seen), Some((retention, uses))) = (&cluster.observation, snapshots) {
+        plan.add_deleted_snapshots(uses, retention, seen, (&cluster.spec, &cluster.policy));
+    }
+    plan
+}
+
 fn explain_operation(context: &Context, change: &Change, is_chosen: bool) -> Dialog {
     let kind = change.kind();
     let plan = match plan(context, change) {
-        Ok(plan) => plan,
+        Ok(plan) => with_deleted_snapshots(plan, context),
         Err(why) => return Dialog { title: change.title(), text: context.sentence(&why), ..Dialog::default() },
     };
     let (text, remarks) = plan.text.split_once("\n\n").unwrap_or((&plan.text, ""));

@@ -49,7 +49,7 @@ fn row<'a>(context: &Context, cluster: &'a ClusterState, is_selected: bool) -> R
         Line::from(
             Span::styled(fit(&cluster.spec.name, 20), if is_selected { theme.selected } else { theme.text }).bold(),
         ),
-        Status::of_cluster(cluster).span(theme).into(),
+        Status::of_cluster(&context).span(theme).into(),
         count.into(),
         Value::new(&context, Metric::Cpu, None).span(&context).into(),
         auto.into(),
@@ -87,7 +87,7 @@ impl View for ClustersPage {
             let seen = cluster.observation.as_deref();
             vec![
                 json!(cluster.spec.name),
-                json!(Status::of_cluster(cluster).text),
+                json!(Status::of_cluster(&Context { cluster, ..*context }).text),
                 json!(seen.map(Observation::count)),
                 json!(seen.map(|seen| seen.serving().count())),
                 json!(cluster.auto),

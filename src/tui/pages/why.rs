@@ -77,7 +77,7 @@ fn is_right(decision: &Decision) -> bool {
 }
 
 fn problem_list(context: &Context) -> Panel {
-    let problems = connection_problem(context.cluster).into_iter().chain(problems(context.cluster));
+    let problems = connection_problem(context.cluster).into_iter().chain(problems(context));
     let problem = |(level, text): (_, String)| {
         let (symbol, style) = context.theme().level(level);
         Line::from(vec![Span::styled(format!("{symbol} "), style), context.complete(&text).into()])

@@ -56,7 +56,7 @@ impl Autoscaler {
         // Without an operation, it is in the title.
         let connection = connection_problem(context.cluster).filter(|_| summary.time.is_some());
         summary.problems.extend(
-            connection.into_iter().chain(problems(context.cluster)).filter(|(level, _)| *level > Level::Info).map(line),
+            connection.into_iter().chain(problems(context)).filter(|(level, _)| *level > Level::Info).map(line),
         );
         summary
     }

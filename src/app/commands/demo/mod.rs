@@ -87,8 +87,8 @@ pub fn run(args: &DemoArgs, global: &Global, environment: &Environment, console:
         Some(_) => interface::with_config(&config::load_ignoring_hooks(&global.flags, environment)?, options),
         None => options,
     };
-    let handle = interface::start(&runtime, Arc::new(client), hooks, setup);
-    let exit = interface::show(runtime, &handle, watch::channel(options).1, recorder.clone());
+    let sources = interface::start(&runtime, Arc::new(client), hooks, setup);
+    let exit = interface::show(runtime, sources, watch::channel(options).1, recorder.clone());
     // A later write would create the folder again.
     recorder.inspect(|recorder| recorder.flush(Duration::from_secs(1)));
     exit

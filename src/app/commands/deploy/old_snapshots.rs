@@ -8,7 +8,7 @@ use crate::app::program::console::{Console, safe};
 use crate::app::program::session::Session;
 use crate::control::observe::{read_snapshot_uses, read_unneeded_snapshots};
 use crate::control::scaling::Plan;
-use crate::io::cloud::{ApiRequest, DynCloud};
+use crate::io::cloud::DynCloud;
 use crate::model::cluster::Observation;
 use crate::model::release::{Deployment, UnneededSnapshot, unused_snapshots};
 
@@ -24,16 +24,7 @@ pub async fn add_to_plan(
         return Vec::new();
     }
     let uses = read_snapshot_uses(&*session.cloud).await;
-    let deleted = uses.map(|uses| uses.deletable_after(deployment, observation, (session.spec(), &policy), &retention));
-    let deleted = deleted.unwrap_or_else(|error| {
-        plan.warnings.push(format!("cannot tell which older snapshots the release deletes: {error}"));
-        Vec::new()
-    });
-    if let Some(sentence) = UnneededSnapshot::describe_deletion(&deleted) {
-        plan.add_line(&sentence);
-    }
-    plan.requests.extend(deleted.iter().map(|it| ApiRequest::delete_snapshot(it.image.id)));
-    deleted
+    plan.add_deleted_snapshots(&uses, &retention, observation, (session.spec(), &policy))
 }
 
 pub fn add_to_preview(preview: &mut Preview, deleted: &[UnneededSnapshot]) {
@@ -56,12 +47,22 @@ pub async fn report_deletion(planned: &[UnneededSnapshot], session: &Session, co
         print_note(&format!("Deleted older snapshots: {}", UnneededSnapshot::names(gone)), session, console);
     }
     if !left.is_empty() {
-        let names = UnneededSnapshot::names(left);
+        let (names, why) = (UnneededSnapshot::names(left), find_obstacle(session).await);
         console.warn(&safe(
-            &format!("these snapshots still exist, and the next release tries again: {names}"),
+            &format!("these snapshots still exist, and the next release tries again: {names}. {why}"),
             console.style,
         ));
     }
+}
+
+async fn find_obstacle(session: &Session) -> String {
+    if !session.client.may_delete_snapshots().await {
+        return "The token needs the scopes snapshot:delete and image:delete".to_owned();
+    }
+    let advice = "`dropscale history --details` or the log of the service says why";
+    read_snapshot_uses(&*session.cloud)
+        .await
+        .map_or_else(|error| error.to_string(), |_| session.command_flags.complete(advice))
 }
 
 /// Names the released snapshots that nothing uses, unless the configuration decides about them.
