@@ -7,7 +7,7 @@ use super::field::{Field, Section, count, flag, is_name, keys, list, name_or_id,
 use super::flags::Flags;
 use super::input::Input;
 use super::load::Config;
-use super::notify::notify;
+use super::notify::{Subscription, notify};
 use super::renamed::{MergedAction, current_value, merged_actions};
 use crate::config::column::Column;
 use crate::config::keymap::{KeyOverride, Keymap};
@@ -57,9 +57,10 @@ pub(crate) fn api_url_warning(config: &Config, flags: &Flags, environment: &Envi
         .then(|| format!("{API_URL_VARIABLE} is set but empty, so the real API at {} is used", config.api_url))
 }
 
-/// Returns a configuration without clusters.
-pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> Config {
-    Config {
+/// Returns a configuration without clusters, whose receivers are still apart.
+pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> (Config, Vec<Subscription>) {
+    let subscriptions;
+    let config = Config {
         api_url: input.read(
             &TOP,
             api_url()
@@ -99,14 +100,10 @@ ssh: read_ssh(input),
             flag("journal").default(true),
             "Record operations in a local file for `dropscale history`.",
         ),
-        notify: input.read(
-            &TOP,
-            notify("notify").default(Vec::<Value>::new()).example(Value::Array(vec![Value::Table(Table::from_iter([(
-                "webhook".to_owned(),
-                "https://example.com/alerts".into(),
-            )]))])),
-            "The receivers of notifications from `dropscale auto --watch`, each with its `events`. docs/production.md explains it.",
-        ),
+        notify: {
+subscriptions = read_subscriptions(input);
+Vec::new()
+},
         columns: input.read(
             &TOP,
             list("columns", &format!("a list of columns ({})", column_names().join(", ")), column)
@@ -122,7 +119,19 @@ ssh: read_ssh(input),
         file: None,
         warnings: Vec::new(),
         settings: Vec::new(),
-    }
+    };
+    (config, subscriptions)
+}
+
+fn read_subscriptions(input: &mut Input<'_>) -> Vec<Subscription> {
+    input.read(
+            &TOP,
+            notify("notify").default(Vec::<Value>::new()).example(Value::Array(vec![Value::Table(Table::from_iter([(
+                "webhook".to_owned(),
+                "https://example.com/alerts".into(),
+            )]))])),
+            "The receivers of notifications from `dropscale auto --watch`, each with its `events`. docs/production.md explains it.",
+        )
 }
 
 /// How much is kept of the recordings of all clusters.

@@ -12,8 +12,7 @@ use super::file::{SourceFile, read_text};
 use super::flags::Flags;
 use super::global::{Retention, api_url_warning, read_default_cluster, read_global, read_keymap, read_retention};
 use super::input::{Input, Setting};
-use super::notify::Notify;
-use super::notify::Receiver;
+use super::notify::{Notify, Receiver, Subscription};
 use super::problem::{ConfigError, ConfigErrors, Origin};
 use super::program::locate_program;
 use super::renamed::rename_settings;
@@ -83,6 +82,7 @@ pub(crate) struct ProgramConfig {
     /// By the name of the cluster.
     pub hooks: BTreeMap<String, CloneHooks>,
     pub retention: Retention,
+    pub subscriptions: Vec<Subscription>,
 }
 
 impl ProgramConfig {
@@ -165,7 +165,7 @@ fn read(
     let mut input = Input::new(&file, Some(root.get_ref()), None, Some(environment));
     structure::check(&mut input, root.get_ref());
     let default_cluster = read_default_cluster(&mut input, flags);
-    let mut config = read_global(&mut input, flags);
+    let (mut config, mut subscriptions) = read_global(&mut input, flags);
     let retention = read_retention(&mut input);
     input.warnings.extend(api_url_warning(&config, flags, environment));
     config.keymap = read_keymap(&mut input);
@@ -176,11 +176,12 @@ fn read(
     let may_choose_none = flags.any_cluster && !configures_cluster(environment);
     config.chosen = choose(&tables, default_cluster.as_deref(), may_choose_none, &mut input);
     let folder = path.and_then(Path::parent).unwrap_or(Path::new(""));
-    for notify in &mut config.notify {
-        if let Receiver::Command(words) = &mut notify.receiver {
+    for subscription in &mut subscriptions {
+        if let Receiver::Command(words) = &mut subscription.receiver {
             locate_program(words, &|path| environment.resolve(path, folder));
         }
     }
+    config.notify = subscriptions.iter().map(Subscription::to_notify).collect();
     let mut hooks = BTreeMap::new();
     for (index, ClusterTable { name, origin, table }) in tables.into_iter().enumerate() {
         let variables = (config.selected() == index).then_some(environment);
@@ -201,7 +202,7 @@ fn read(
     }
     let config =
         Config { file: path.map(Path::to_owned), warnings: input.warnings, settings: input.settings, ..config };
-    Ok(ProgramConfig { config, hooks, retention })
+    Ok(ProgramConfig { config, hooks, retention, subscriptions })
 }
 
 /// Returns the clusters of the file. Without any, the environment variables can configure one.

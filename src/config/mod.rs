@@ -6,6 +6,7 @@
 //! `token`, `doctl` and `env_file` find the API token, and `permissions` checks who else can
 //! change or read a file.
 
+mod alert_event;
 mod cluster;
 pub(crate) mod column;
 mod doctl;
@@ -38,6 +39,8 @@ mod structure;
 mod token;
 mod when;
 
+pub(crate) use alert_event::AlertEvent;
+pub use alert_event::NotifyEvent;
 pub use cluster::ClusterConfig;
 pub use duration::parse_duration;
 pub use environment::Environment;
@@ -51,7 +54,8 @@ pub use load::{Config, fields};
 pub(crate) use load::{ProgramConfig, load_ignoring_hooks, load_without_cluster};
 pub use moment::Moment;
 pub use new_cluster::NewCluster;
-pub use notify::{Notify, NotifyEvent, Receiver, SecretUrl};
+pub(crate) use notify::Subscription;
+pub use notify::{Notify, Receiver, SecretUrl};
 pub use permissions::warn_if_readable;
 pub use problem::{ConfigError, ConfigErrors, Origin, Place};
 pub use released::{load, load_existing, parse_str};

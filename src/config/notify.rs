@@ -5,71 +5,12 @@ use std::fmt;
 use reqwest::Url;
 use toml::{Table, Value};
 
+use super::alert_event::{AlertEvent, NotifyEvent};
 use super::field::{Field, tables};
 use super::program::parse_program;
 use crate::io::cloud::digitalocean::is_loopback;
 use crate::io::hook::program_name;
 use crate::util::suggest::did_you_mean;
-
-/// An event that a user can be notified of.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum NotifyEvent {
-    /// The cluster needs more droplets than it may have.
-    AtMaximum,
-    /// The cluster cannot be scaled or not even be read.
-    CannotScale,
-    /// A droplet is off or fails its health check.
-    DropletFailing,
-    /// DigitalOcean rejects the token, or it lacks a scope.
-    TokenRefused,
-    /// A new version works and replaces the clones.
-    ReleaseAccepted,
-    /// A release was taken back, because its version does not work or because a person asked for it.
-    ReleaseRejected,
-    /// A release cannot go on, or the state on the base droplet needs a person.
-    ReleaseProblem,
-    /// Many responses are server errors.
-    ServerErrors,
-    DiskFull,
-    /// One of the other events is over.
-    Recovered,
-}
-
-impl NotifyEvent {
-    pub const ALL: [Self; 10] = [
-        Self::AtMaximum,
-        Self::CannotScale,
-        Self::DropletFailing,
-        Self::TokenRefused,
-        Self::ReleaseAccepted,
-        Self::ReleaseRejected,
-        Self::ReleaseProblem,
-        Self::ServerErrors,
-        Self::DiskFull,
-        Self::Recovered,
-    ];
-
-    /// Returns true if it lasts, so that its end is an event, too.
-    pub fn is_lasting(self) -> bool {
-        !matches!(self, Self::ReleaseAccepted | Self::ReleaseRejected)
-    }
-
-    /// Its name in the configuration and in notifications.
-    pub fn key(self) -> &'static str {
-        match self {
-            Self::AtMaximum => "at_maximum",
-            Self::CannotScale => "cannot_scale",
-            Self::DropletFailing => "droplet_failing",
-            Self::TokenRefused => "token_refused",
-            Self::ReleaseAccepted => "release_accepted",
-            Self::ReleaseRejected => "release_rejected",
-            Self::ReleaseProblem => "release_problem",
-            Self::ServerErrors => "server_errors",
-            Self::DiskFull => "disk_full",
-            Self::Recovered => "recovered",
-        }
-    }
-}
 
 /// A URL that contains a secret. Only its host is ever shown.
 #[derive(Clone, PartialEq, Eq)]
@@ -135,10 +76,25 @@ pub struct Notify {
     pub events: Vec<NotifyEvent>,
 }
 
+/// Like [`Notify`], with all events of the program.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Subscription {
+    pub receiver: Receiver,
+    pub events: Vec<AlertEvent>,
+}
+
+impl Subscription {
+    /// Leaves out the events that the library has no word for.
+    pub fn to_notify(&self) -> Notify {
+        let released = |event: &AlertEvent| NotifyEvent::ALL.into_iter().find(|it| AlertEvent::from(*it) == *event);
+        Notify { receiver: self.receiver.clone(), events: self.events.iter().filter_map(released).collect() }
+    }
+}
+
 const KEYS: [&str; 5] = ["webhook", "slack", "command", "heartbeat", "events"];
 
 /// The field for all entries. Messages never contain what was configured, since URLs are secret.
-pub fn notify(name: &'static str) -> Field<Vec<Notify>> {
+pub fn notify(name: &'static str) -> Field<Vec<Subscription>> {
     let field = tables(
         name,
         "a list of tables [[notify]], each with `webhook`, `slack`, `command` or `heartbeat`",
@@ -157,7 +113,7 @@ pub fn notify(name: &'static str) -> Field<Vec<Notify>> {
 }
 
 /// Parses an entry, and replaces it by the text that `info` shows.
-fn parse_entry(value: &mut Value) -> Result<Notify, String> {
+fn parse_entry(value: &mut Value) -> Result<Subscription, String> {
     let table = value.as_table().ok_or_else(String::new)?;
     if let Some(key) = table.keys().find(|key| !KEYS.contains(&key.as_str())) {
         return Err(format!(". Unknown key {key:?}{}", did_you_mean(key, KEYS)));
@@ -176,25 +132,27 @@ fn parse_entry(value: &mut Value) -> Result<Notify, String> {
             return Err(". `heartbeat` gets no notifications, so it has no `events`".to_owned());
         }
         *value = receiver.to_string().into();
-        return Ok(Notify { receiver, events: Vec::new() });
+        return Ok(Subscription { receiver, events: Vec::new() });
     }
     let events = parse_events(table)?;
     let names: Vec<&str> = events.iter().map(|event| event.key()).collect();
     *value = format!("{receiver} ({})", names.join(", ")).into();
-    Ok(Notify { receiver, events })
+    Ok(Subscription { receiver, events })
 }
 
 fn parse_command(value: &Value) -> Result<Vec<String>, String> {
     parse_program(value).ok_or_else(|| ". `command` must be a program, or a list of a program and its arguments".into())
 }
 
-fn parse_events(table: &Table) -> Result<Vec<NotifyEvent>, String> {
-    let Some(events) = table.get("events") else { return Ok(NotifyEvent::ALL.to_vec()) };
-    let names = NotifyEvent::ALL.map(NotifyEvent::key);
+fn parse_events(table: &Table) -> Result<Vec<AlertEvent>, String> {
+    let Some(events) = table.get("events") else { return Ok(AlertEvent::all().collect()) };
+    let names: Vec<&str> = AlertEvent::all().map(AlertEvent::key).collect();
     let parse = |value: &Value| {
         let name = value.as_str().unwrap_or_default();
-        let event = NotifyEvent::ALL.into_iter().find(|event| event.key() == name);
-        event.ok_or_else(|| format!(". {value} is not one of {}{}", names.join(", "), did_you_mean(name, names)))
+        let event = AlertEvent::all().find(|event| event.key() == name);
+        event.ok_or_else(|| {
+            format!(". {value} is not one of {}{}", names.join(", "), did_you_mean(name, names.iter().copied()))
+        })
     };
     events.as_array().ok_or(". `events` must be a list")?.iter().map(parse).collect()
 }

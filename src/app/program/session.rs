@@ -12,7 +12,7 @@ use super::exit::{Exit, Failure};
 use super::json::SCALE_GO_METRICS;
 use super::request_cache::RequestCache;
 use crate::app::program::options::Global;
-use crate::config::{self, Config, Environment, Flags, ProgramConfig, Token};
+use crate::config::{self, Config, Environment, Flags, ProgramConfig, Subscription, Token};
 use crate::control::journal::{Author, JournalWriter};
 use crate::control::observe::{ClusterObserver, MetricSelection};
 use crate::control::recording::{FinalLogsHooks, Recorder, RecordingLimits};
@@ -34,6 +34,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 /// A configuration and a client for its account.
 pub struct Session {
     pub config: Config,
+    pub subscriptions: Vec<Subscription>,
     /// The origin of the token, for messages.
     pub token_origin: String,
     pub client: Arc<Client>,
@@ -66,7 +67,8 @@ impl Session {
 
     /// `flags` replace those in `global`.
     fn open_with(flags: &Flags, global: &Global, environment: &Environment, console: Console) -> Result<Self, Failure> {
-        let ProgramConfig { config, hooks: of_clusters, retention } = ProgramConfig::load(flags, environment)?;
+        let ProgramConfig { config, hooks: of_clusters, retention, subscriptions } =
+            ProgramConfig::load(flags, environment)?;
         let (client, token_origin) = connect(&config, config::token(flags, environment)?, flags, environment, console)?;
         let hooks = Arc::new(ConfiguredHooks::default());
         hooks.configure(&config.ssh, &of_clusters);
@@ -85,6 +87,7 @@ impl Session {
         let cloud = Arc::new(ConsistentCloud::new(client.clone(), &config.cluster().spec.timing));
         Ok(Self {
             config,
+            subscriptions,
             token_origin,
             client,
             cloud,

@@ -6,14 +6,14 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::config::NotifyEvent;
+use crate::config::AlertEvent;
 use crate::control::next::{BlockReason, Next};
 use crate::control::worker::{ClusterState, ConnectionState};
 use crate::io::cloud::CloudErrorKind;
 use crate::model::cluster::{
     DropletId, Member, Metric, Problem, ReleaseKind, ReleaseState, Verdict, elapsed, short_list,
 };
-use crate::model::findings::{FindingKind, GONE, RESOLVED};
+use crate::model::findings::{CertificateProblem, FindingKind, GONE, Level, RESOLVED};
 use crate::model::policy::{Reason, Refusal};
 use crate::model::release::remark_on_times;
 use crate::util::text::clean;
@@ -24,6 +24,10 @@ const CALM: Duration = Duration::from_secs(300);
 /// The shortest time between two notifications of the same event.
 const MIN_INTERVAL: Duration = Duration::from_secs(3600);
 
+const DAY: Duration = Duration::from_secs(86_400);
+
+const CERTIFICATES: AlertKey = (AlertEvent::CertificateExpiring, None);
+
 /// A message to a user.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Notification {
@@ -32,9 +36,9 @@ pub struct Notification {
     /// The time, by the server's clock.
     pub at: Timestamp,
     pub cluster: String,
-    pub event: NotifyEvent,
-    /// The event that is over, if this is [`NotifyEvent::Recovered`].
-    pub resolved: Option<NotifyEvent>,
+    pub event: AlertEvent,
+    /// The event that is over, if this is [`AlertEvent::Recovered`].
+    pub resolved: Option<AlertEvent>,
     /// What happened and what to do.
     pub text: String,
     /// When the first problem was noticed, if this notification reports the end of the last one.
@@ -42,7 +46,7 @@ pub struct Notification {
 }
 
 impl Notification {
-    pub fn new(cluster: &str, event: NotifyEvent, resolved: Option<NotifyEvent>, text: &str, at: Timestamp) -> Self {
+    pub fn new(cluster: &str, event: AlertEvent, resolved: Option<AlertEvent>, text: &str, at: Timestamp) -> Self {
         let id = format!("{cluster}-{}-{}-{}", event.key(), resolved.unwrap_or(event).key(), at.as_second());
         Self {
             id,
@@ -59,13 +63,13 @@ impl Notification {
     pub fn to_json(&self) -> Value {
         json!({
             "id": self.id, "time": format!("{:.0}", self.at), "cluster": self.cluster, "event": self.event.key(),
-            "resolved": self.resolved.map(NotifyEvent::key), "message": self.text,
+            "resolved": self.resolved.map(AlertEvent::key), "message": self.text,
         })
     }
 }
 
 /// An event, and the id of the droplet or the number of the release that it is about.
-type AlertKey = (NotifyEvent, Option<u64>);
+type AlertKey = (AlertEvent, Option<u64>);
 
 struct Alert {
     since: Timestamp,
@@ -83,9 +87,25 @@ pub struct Alerts {
     updated_at: Timestamp,
     /// Since when some problem of an incident has been open.
     incident_since: Option<Timestamp>,
+    certificates: Vec<CertificateProblem>,
 }
 
 impl Alerts {
+    pub fn set_certificates(&mut self, problems: Vec<CertificateProblem>) {
+        self.certificates = problems;
+    }
+
+    /// A certificate is a problem for weeks, and one message is easily forgotten. So it is repeated each week, and in the end each day.
+    fn reopen_for_reminder(&mut self, now: Timestamp) {
+        let is_urgent = self.certificates.iter().any(|problem| problem.level == Level::Error);
+        let interval = if is_urgent { DAY } else { DAY * 7 };
+        let is_due = |alert: &&mut Alert| alert.notified_at.is_some_and(|at| elapsed(at, now) >= interval);
+        if let Some(alert) = self.known.get_mut(&CERTIFICATES).filter(is_due).filter(|_| !self.certificates.is_empty())
+        {
+            alert.is_open = false;
+        }
+    }
+
     /// Returns what is new. Call it every few seconds.
     pub fn update(&mut self, cluster: &ClusterState, now: Timestamp) -> Vec<Notification> {
         let updated_at = std::mem::replace(&mut self.updated_at, now);
@@ -94,7 +114,10 @@ impl Alerts {
                 alert.last_seen = now;
             }
         }
-        for (key, text) in current(cluster) {
+        self.reopen_for_reminder(now);
+        let certificates =
+            self.certificates.iter().map(CertificateProblem::text).reduce(|all, next| format!("{all}; {next}"));
+        for (key, text) in current(cluster).into_iter().chain(certificates.map(|text| (CERTIFICATES, text))) {
             let new = Alert { since: now, last_seen: now, text: String::new(), notified_at: None, is_open: false };
             let alert = self.known.entry(key).or_insert(new);
             if elapsed(alert.last_seen, now) >= CALM {
@@ -124,7 +147,7 @@ impl Alerts {
             |event, resolved, text: String| Notification::new(&cluster.spec.name, event, resolved, &text, now);
         let started = started.iter().map(|(event, texts)| notification(*event, None, short_list(texts, String::clone)));
         let ended =
-            ended.iter().map(|(event, ends)| notification(NotifyEvent::Recovered, Some(*event), describe_ends(ends)));
+            ended.iter().map(|(event, ends)| notification(AlertEvent::Recovered, Some(*event), describe_ends(ends)));
         let mut all: Vec<Notification> = started.chain(ended).collect();
         self.mark_end_of_incident(&mut all, now);
         all
@@ -132,7 +155,7 @@ impl Alerts {
 
     fn mark_end_of_incident(&mut self, notifications: &mut [Notification], now: Timestamp) {
         let is_of_incident =
-            |event| matches!(event, NotifyEvent::ServerErrors | NotifyEvent::DropletFailing | NotifyEvent::AtMaximum);
+            |event| matches!(event, AlertEvent::ServerErrors | AlertEvent::DropletFailing | AlertEvent::AtMaximum);
         if self.known.iter().any(|((event, _), alert)| alert.is_open && is_of_incident(*event)) {
             self.incident_since.get_or_insert(now);
         } else if let Some(last) = notifications.iter_mut().rfind(|it| it.resolved.is_some_and(is_of_incident)) {
@@ -151,10 +174,10 @@ fn describe_ends(ends: &[(&str, String)]) -> String {
 }
 
 impl Alert {
-    fn is_new(&self, event: NotifyEvent, now: Timestamp) -> bool {
+    fn is_new(&self, event: AlertEvent, now: Timestamp) -> bool {
         // The API is unavailable for a moment now and then, and new droplets have no metrics yet.
         let delay =
-            if matches!(event, NotifyEvent::CannotScale | NotifyEvent::ReleaseProblem) { CALM } else { Duration::ZERO };
+            if matches!(event, AlertEvent::CannotScale | AlertEvent::ReleaseProblem) { CALM } else { Duration::ZERO };
         let is_recent = self.notified_at.is_some_and(|at| elapsed(at, now) < MIN_INTERVAL);
         !self.is_open && !is_recent && self.last_seen == now && elapsed(self.since, now) >= delay
     }
@@ -164,13 +187,13 @@ impl Alert {
 fn may_continue((event, droplet): AlertKey, cluster: &ClusterState) -> bool {
     // A droplet that leaves is no longer checked.
     let member = droplet.and_then(|id| cluster.observation.as_ref()?.member(DropletId(id)));
-    let is_checked = matches!(event, NotifyEvent::DiskFull | NotifyEvent::DropletFailing);
+    let is_checked = matches!(event, AlertEvent::DiskFull | AlertEvent::DropletFailing);
     let errors = cluster.observation.as_ref().and_then(|seen| seen.cluster_readings.get(&Metric::Errors));
     let may_fail = cluster.policy.warn_errors.is_some_and(|limit| errors.is_none_or(|errors| errors.value > limit));
     cluster.connection != ConnectionState::Live
         || cluster.is_operating()
         || (is_checked && member.is_some_and(Member::is_draining))
-        || (event == NotifyEvent::ServerErrors && may_fail)
+        || (event == AlertEvent::ServerErrors && may_fail)
 }
 
 /// Returns the events that are going on.
@@ -183,7 +206,7 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
         ConnectionState::Starting => return found,
         ConnectionState::Failing { error, kind, .. } => {
             let is_refused = matches!(kind, CloudErrorKind::InvalidToken | CloudErrorKind::MissingScope { .. });
-            let event = if is_refused { NotifyEvent::TokenRefused } else { NotifyEvent::CannotScale };
+            let event = if is_refused { AlertEvent::TokenRefused } else { AlertEvent::CannotScale };
             add(event, None, error.clone());
             return found;
         }
@@ -195,19 +218,19 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
                 if problem.is_misconfiguration()
                     || matches!(problem, Problem::SnapshotDeleted { .. } | Problem::CheckCannotRun { .. }) =>
             {
-                add(NotifyEvent::CannotScale, None, finding.text());
+                add(AlertEvent::CannotScale, None, finding.text());
             }
-            FindingKind::ServerErrors { .. } => add(NotifyEvent::ServerErrors, None, finding.text()),
-            FindingKind::DiskFull { .. } => add(NotifyEvent::DiskFull, finding.droplet.map(|id| id.0), finding.text()),
-            FindingKind::NotDrained(_) => add(NotifyEvent::CannotScale, finding.droplet.map(|id| id.0), finding.text()),
-            FindingKind::Release(_) => add(NotifyEvent::ReleaseProblem, None, finding.text()),
+            FindingKind::ServerErrors { .. } => add(AlertEvent::ServerErrors, None, finding.text()),
+            FindingKind::DiskFull { .. } => add(AlertEvent::DiskFull, finding.droplet.map(|id| id.0), finding.text()),
+            FindingKind::NotDrained(_) => add(AlertEvent::CannotScale, finding.droplet.map(|id| id.0), finding.text()),
+            FindingKind::Release(_) => add(AlertEvent::ReleaseProblem, None, finding.text()),
             FindingKind::DetachedTogether
             | FindingKind::MassFailure(_)
             | FindingKind::Off
             | FindingKind::NeverActive
             | FindingKind::FailsCheck
             | FindingKind::Unhealthy => {
-                add(NotifyEvent::DropletFailing, finding.droplet.map(|id| id.0), finding.text());
+                add(AlertEvent::DropletFailing, finding.droplet.map(|id| id.0), finding.text());
             }
             _ => {}
         }
@@ -223,14 +246,14 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
             ReleaseState::Trial => {}
             ReleaseState::Accepted => {
                 add(
-                    NotifyEvent::ReleaseAccepted,
+                    AlertEvent::ReleaseAccepted,
                     number,
                     format!("{in_use} {result} and replaces the other clones{why}{}", remark_on_times(observation)),
                 );
             }
             ReleaseState::Rejected if observation.renewal().is_some() => {
                 add(
-                    NotifyEvent::ReleaseRejected,
+                    AlertEvent::ReleaseRejected,
                     number,
                     format!("the renewal has stopped, and {in_use} stays in use{why}"),
                 );
@@ -238,7 +261,7 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
             ReleaseState::Rejected => {
                 let other = observation.version_name(&release.other);
                 add(
-                    NotifyEvent::ReleaseRejected,
+                    AlertEvent::ReleaseRejected,
                     number,
                     format!("{other} was taken back, and {in_use} is in use again{why}"),
                 );
@@ -247,17 +270,17 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
     }
     let Some(decision) = &cluster.decision else { return found };
     if matches!(decision.reason, Reason::Unknown { .. } | Reason::NoneServing) {
-        add(NotifyEvent::CannotScale, None, decision.why());
+        add(AlertEvent::CannotScale, None, decision.why());
     }
     for refusal in &decision.blocked_by {
         match refusal {
             Refusal::AtMaximum { .. } | Refusal::SpendingLimit { .. } => {
                 let leavers = cluster.observation.as_ref().and_then(|seen| refusal.describe_leavers(seen));
                 let leavers = leavers.map(|text| format!("; {text}")).unwrap_or_default();
-                add(NotifyEvent::AtMaximum, None, format!("{refusal}: {}{leavers}", cluster.why(decision)));
+                add(AlertEvent::AtMaximum, None, format!("{refusal}: {}{leavers}", cluster.why(decision)));
             }
-            Refusal::BackingOff { .. } => add(NotifyEvent::CannotScale, None, refusal.to_string()),
-            _ if refusal.needs_attention() => add(NotifyEvent::CannotScale, None, cluster.explain(refusal)),
+            Refusal::BackingOff { .. } => add(AlertEvent::CannotScale, None, refusal.to_string()),
+            _ if refusal.needs_attention() => add(AlertEvent::CannotScale, None, cluster.explain(refusal)),
             _ => {}
         }
     }
@@ -265,169 +288,10 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
     if let Some(Next::Blocked(BlockReason::Refused(Some(_), refusal))) = cluster.outlook()
         && refusal.needs_attention()
     {
-        add(NotifyEvent::CannotScale, None, cluster.explain(&refusal));
+        add(AlertEvent::CannotScale, None, cluster.explain(&refusal));
     }
     found
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::model::cluster::Droplet;
-    use crate::model::findings::Finding;
-    use crate::tui::fixtures::{Fixture, now};
-
-    /// Reports what is sent over an hour, in minutes.
-    fn sent(states: impl Fn(u64) -> ClusterState) -> Vec<(u64, &'static str)> {
-        let mut alerts = Alerts::default();
-        let at = |minute: u64| now() + Duration::from_secs(minute * 60);
-        let mut update = |minute| alerts.update(&states(minute), at(minute));
-        (0..60).flat_map(|minute| update(minute).into_iter().map(move |new| (minute, new.event.key()))).collect()
-    }
-
-    fn cluster(fixture: Fixture) -> ClusterState {
-        fixture.build().clusters.remove(0)
-    }
-
-    fn failing(kind: CloudErrorKind) -> ClusterState {
-        let error = "DigitalOcean is not available".to_owned();
-        let connection = ConnectionState::Failing { since: now(), error, kind, retry_at: now() };
-        ClusterState { connection, ..cluster(Fixture::new(3)) }
-    }
-
-    #[test]
-    fn the_problem_of_a_deleted_droplet_is_gone_and_not_resolved() {
-        let (mut alerts, mut state) = (Alerts::default(), cluster(Fixture::new(3)));
-        let full = Finding::for_droplet(FindingKind::DiskFull { percent: 95.0 }, &Droplet::example(7, "web007"), true);
-        state.findings = vec![full].into();
-        alerts.update(&state, now());
-        let ended = alerts.update(&cluster(Fixture::new(3)), now() + CALM);
-        assert_eq!(ended[0].text, "Gone with the droplet: the disk of web007 is 95% full: free some space");
-    }
-
-    #[test]
-    fn an_event_is_reported_once_and_once_when_it_is_over() {
-        let busy = || cluster(Fixture::new(3).max(3).load(0.95));
-        let calm = || cluster(Fixture::new(3));
-        assert_eq!(sent(|minute| if minute < 20 { busy() } else { calm() }), [(0, "at_maximum"), (24, "recovered")]);
-        assert_eq!(sent(|_| calm()), []);
-    }
-
-    #[test]
-    fn the_droplet_limit_of_the_account_is_reported_until_there_is_room() {
-        let state = |minute| {
-            let mut state = cluster(Fixture::new(3).load(0.95));
-            let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
-            (observation.droplet_limit, observation.other_droplets) = (Some(5), Some(if minute < 20 { 2 } else { 1 }));
-            state.decision = Some(crate::model::policy::decide(observation, &state.spec, &state.policy).into());
-            state
-        };
-        assert_eq!(sent(state), [(5, "cannot_scale"), (24, "recovered")]);
-    }
-
-    #[test]
-    fn what_only_the_plan_refuses_is_reported_too() {
-        let mut state = cluster(Fixture::new(3).load(0.95));
-        let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
-        observation.snapshot.as_mut().unwrap().regions = vec!["elsewhere".to_owned()];
-        assert_eq!(sent(|_| state.clone()), [(5, "cannot_scale")]);
-    }
-
-    #[test]
-    fn the_notification_of_the_maximum_names_the_workers_that_fill_it() {
-        let mut state = cluster(Fixture::new(3).max(3).load(0.95));
-        let clone = std::sync::Arc::make_mut(state.observation.as_mut().unwrap()).members.last_mut().unwrap();
-        clone.droplet.tags.push(
-            crate::model::cluster::OperationTag { at: now(), nonce: crate::model::cluster::Nonce::new(1) }.finishing(),
-        );
-        let ending = format!("; {} takes up room until it has finished its jobs", clone.droplet.name);
-        let text = &Alerts::default().update(&state, now())[0].text;
-        assert!(text.ends_with(&ending), "{text}");
-    }
-
-    #[test]
-    fn a_state_that_comes_and_goes_is_reported_once_an_hour() {
-        let state = |minute| cluster(Fixture::new(3).max(3).load(if minute % 16 < 8 { 0.95 } else { 0.46 }));
-        assert_eq!(sent(state), [(0, "at_maximum"), (12, "recovered")]);
-        let state = |minute| cluster(Fixture::new(3).max(3).load(if minute % 2 == 0 { 0.95 } else { 0.46 }));
-        assert_eq!(sent(state), [(0, "at_maximum")]);
-    }
-
-    #[test]
-    fn the_verdict_about_a_release_is_reported_once_and_has_no_end() {
-        use crate::model::cluster::{Release, ReleaseState, Version};
-        let state = |minute| {
-            let mut state = cluster(Fixture::new(3));
-            let version = |image| Version { image, size: "s-1vcpu-1gb".to_owned() };
-            let verdict = match minute {
-                0..5 => ReleaseState::Trial,
-                5..20 => ReleaseState::Accepted,
-                _ => ReleaseState::Rejected,
-            };
-            let observation = std::sync::Arc::make_mut(state.observation.as_mut().unwrap());
-            let (in_use, other) = (version(1), version(2));
-            let number = if minute < 20 { 1 } else { 2 };
-            observation.release = Some(Release { number, state: verdict, in_use, other, has_extra: false });
-            observation.releasing = (minute < 40).then_some(1);
-            state
-        };
-        assert_eq!(sent(state), [(5, "release_accepted"), (20, "release_rejected")]);
-    }
-
-    #[test]
-    fn errors_and_full_disks_are_reported_until_they_are_known_to_be_over() {
-        let state = |minute| {
-            let mut state = cluster(Fixture::new(3));
-            let kinds =
-                [FindingKind::ServerErrors { percent: 66.0, released: None }, FindingKind::DiskFull { percent: 95.0 }];
-            state.findings = kinds
-                .into_iter()
-                .filter(|_| minute < 10)
-                .map(crate::model::findings::Finding::for_cluster)
-                .collect::<Vec<_>>()
-                .into();
-            let known =
-                (minute >= 30).then(|| (Metric::Errors, crate::model::cluster::Reading { value: 0.1, at: now() }));
-            std::sync::Arc::make_mut(state.observation.as_mut().unwrap()).cluster_readings =
-                known.into_iter().collect();
-            state
-        };
-        assert_eq!(sent(state), [(0, "server_errors"), (0, "disk_full"), (14, "recovered"), (34, "recovered")]);
-    }
-
-    #[test]
-    fn only_the_end_of_the_last_problem_ends_an_incident() {
-        let (mut alerts, at) = (Alerts::default(), |minute: u64| now() + Duration::from_secs(minute * 60));
-        let state = |minute| {
-            let mut state = cluster(Fixture::new(3).max(3).load(if minute < 20 { 0.95 } else { 0.46 }));
-            let off = Finding::for_droplet(FindingKind::Off, &Droplet::example(7, "web007"), true);
-            state.findings = Vec::from_iter((3..10).contains(&minute).then_some(off)).into();
-            state
-        };
-        let sent = (0..40).flat_map(|minute| alerts.update(&state(minute), at(minute)));
-        let ends: Vec<_> = sent.filter_map(|it| Some((it.resolved?, it.ends_incident))).collect();
-        assert_eq!(ends, [(NotifyEvent::DropletFailing, None), (NotifyEvent::AtMaximum, Some(at(0)))]);
-    }
-
-    #[test]
-    fn text_has_no_control_characters() {
-        let mut state = failing(CloudErrorKind::InvalidToken);
-        let ConnectionState::Failing { error, .. } = &mut state.connection else { unreachable!() };
-        *error = "web\u{1b}[2J\u{202e}\nis off".to_owned();
-        assert_eq!(Alerts::default().update(&state, now())[0].text, "web[2J is off");
-    }
-
-    #[test]
-    fn a_rejected_token_is_reported_at_once_and_an_outage_after_five_minutes() {
-        assert_eq!(sent(|_| failing(CloudErrorKind::InvalidToken)), [(0, "token_refused")]);
-        assert_eq!(sent(|_| failing(CloudErrorKind::Temporary)), [(5, "cannot_scale")]);
-        let short = |minute| if minute < 4 { failing(CloudErrorKind::Temporary) } else { cluster(Fixture::new(3)) };
-        assert_eq!(sent(short), []);
-        let then_busy = |minute| match minute {
-            0 => failing(CloudErrorKind::Temporary),
-            1 => cluster(Fixture::new(3)),
-            _ => cluster(Fixture::new(3).scaling_up()),
-        };
-        assert_eq!(sent(then_busy), [], "it was over before the operation started");
-    }
-}
+mod tests;

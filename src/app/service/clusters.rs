@@ -14,9 +14,12 @@ use crate::app::program::session::{Session, random_nonces};
 use crate::app::program::unfinished::unfinished;
 use crate::config::Config;
 use crate::control::recording::{RecentAnomalies, record_live, record_state};
-use crate::control::worker::{self, AppState, ClusterSetup, ClusterState, ConnectionState, Handle, Setup};
+use crate::control::worker::{
+    self, AppState, ClusterSetup, ClusterState, ConnectionState, Handle, Reviews, Setup, start_reviews,
+};
 use crate::io::cloud::DynCloud;
 use crate::model::cluster::{ClusterSpec, elapsed};
+use crate::model::findings::CertificateProblem;
 
 /// How long operations may take to release their locks when the service stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -35,6 +38,7 @@ pub struct Running {
     pub scaling: Mutex<()>,
     /// What the live samples have shown lately, with `record = true`.
     pub anomalies: Option<RecentAnomalies>,
+    reviews: watch::Receiver<Reviews>,
     outdated_after: Duration,
 }
 
@@ -46,6 +50,10 @@ impl Running {
     /// Returns the state of the worker. It has exactly one cluster.
     pub fn state(&self) -> Arc<AppState> {
         Arc::clone(&self.handle.state.borrow())
+    }
+
+    pub fn certificate_problems(&self) -> Vec<CertificateProblem> {
+        self.reviews.borrow().get(self.name()).map(|review| review.certificates.clone()).unwrap_or_default()
     }
 
     /// Returns true if the last successful refresh is recent.
@@ -160,7 +168,15 @@ impl<'a> Clusters<'a> {
             record_live(Arc::clone(recorder), handle.state.clone(), sources)
         });
         let outdated_after = MIN_OUTDATED.max(every * OUTDATED_REFRESHES);
-        Arc::new(Running { config: Arc::clone(config), handle, scaling: Mutex::default(), anomalies, outdated_after })
+        let reviews = start_reviews(Arc::clone(&session.client), None, handle.state.clone());
+        Arc::new(Running {
+            config: Arc::clone(config),
+            handle,
+            scaling: Mutex::default(),
+            anomalies,
+            reviews,
+            outdated_after,
+        })
     }
 
     /// Stops all workers. Returns a line for each operation that remains unfinished.

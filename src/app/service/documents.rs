@@ -12,6 +12,7 @@ use crate::app::program::console::Console;
 use crate::app::program::json::{self, StatusValues};
 use crate::config::Config;
 use crate::control::worker::{AppState, ClusterState, ConnectionState, Evaluation, EventKind};
+use crate::model::findings::CertificateProblem;
 
 pub const NOT_READ: &str = "the cluster was not read yet. Try again in a few seconds";
 pub const STOPPED: &str = "dropscale was stopped. The next run finishes the operation";
@@ -42,7 +43,7 @@ fn refreshed_at(cluster: &ClusterState) -> Option<Timestamp> {
 }
 
 /// Returns the document of `status` for the last evaluation.
-pub fn status(config: &Config, state: &AppState) -> Result<Value, String> {
+pub fn status(config: &Config, state: &AppState, certificates: &[CertificateProblem]) -> Result<Value, String> {
     let evaluation = &evaluation(&state.clusters[0])?;
     let (policy, command_flags) = (&config.cluster().policy, &ClusterFlags::default());
     Ok(json::status(StatusValues {
@@ -51,14 +52,14 @@ pub fn status(config: &Config, state: &AppState) -> Result<Value, String> {
         policy,
         usage: state.usage,
         command_flags,
-        certificates: &[],
+        certificates,
     }))
 }
 
 /// Returns the document of `auto` for the last evaluation. Waits until the operation that it started has ended.
 pub async fn auto(config: &Config, states: &mut watch::Receiver<Arc<AppState>>) -> Result<Value, String> {
     let state = Arc::clone(&states.borrow());
-    let (document, evaluation) = (status(config, &state)?, evaluation(&state.clusters[0])?);
+    let (document, evaluation) = (status(config, &state, &[])?, evaluation(&state.clusters[0])?);
     let result = if is_scaling(&state.clusters[0]) {
         let ended = states.wait_for(|state| !is_scaling(&state.clusters[0])).await.map_err(|_| STOPPED)?;
         AutoResult::Operation(Box::new(ended.clusters[0].operation.as_deref().ok_or(STOPPED)?.clone()))

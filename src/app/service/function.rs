@@ -74,7 +74,9 @@ impl Function {
         }
         match operation {
             "info" => self.info(cluster).await,
-            "status" => documents::status(&cluster.config, &*self.current_state(cluster)?),
+            "status" => {
+                documents::status(&cluster.config, &*self.current_state(cluster)?, &cluster.certificate_problems())
+            }
             "auto" => {
                 self.current_state(cluster)?;
                 // The service scales automatically.

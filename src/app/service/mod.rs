@@ -39,7 +39,7 @@ use crate::app::program::exit::{Exit, Failure};
 use crate::app::program::options::Global;
 use crate::app::program::session::Session;
 use crate::app::program::signals::Signals;
-use crate::config::{Config, Environment, Flags, NotifyEvent, ProgramConfig};
+use crate::config::{AlertEvent, Config, Environment, Flags, ProgramConfig};
 use crate::control::recording::Recorder;
 use crate::model::findings::RESOLVED;
 
@@ -77,7 +77,7 @@ pub async fn run(
         tokio::spawn(Server::new(clusters.running(), client, origin, secret, address).serve(listener));
         tracing::info!("Listening on http://{address}");
     }
-    let mut notifier = Notifier::start(&session.config.notify);
+    let mut notifier = Notifier::start(&session.subscriptions);
     tracing::info!("Started dropscale {} for {}", env!("CARGO_PKG_VERSION"), clusters.names());
     let (mut alerts, mut heartbeat) = (HashMap::new(), Heartbeat::default());
     let mut file = ConfigFile { args, global, environment, session: &session, watch, is_invalid: false };
@@ -90,17 +90,17 @@ pub async fn run(
             () = reloads.receive() => {
                 supervisor::notify("RELOADING=1");
                 crate::io::ssh::retry_logins();
-                if let Some(new) = file.read(&clusters, &notifier).await {
+                if let Some(new) = file.read(&clusters, &mut notifier).await {
                     if new.api_url != session.config.api_url {
                         tracing::warn!("Restart dropscale to use the new api_url");
                     }
                     tracing::info!("Reloaded the configuration");
-                    apply(new, &mut config, &mut clusters, &mut notifier);
+                    apply(new, &mut config, &mut clusters);
                 }
                 supervisor::notify("READY=1");
             }
             _ = checks.tick() => {
-                if file.watch.is_changed().await && let Some(mut new) = file.read(&clusters, &notifier).await {
+                if file.watch.is_changed().await && let Some(mut new) = file.read(&clusters, &mut notifier).await {
                     let waiting = keep_identity(&mut new, &config);
                     if !waiting.is_empty() {
                         tracing::warn!("Reload or restart dropscale to use the new {}", waiting.join(", "));
@@ -108,7 +108,7 @@ pub async fn run(
                     if (&new.clusters, &new.notify, new.read_only, &new.ssh) != (&config.clusters, &config.notify, config.read_only, &config.ssh) {
                         tracing::info!("The changed configuration applies now");
                     }
-                    apply(new, &mut config, &mut clusters, &mut notifier);
+                    apply(new, &mut config, &mut clusters);
                 }
                 clusters.apply_configuration().await;
                 send_notifications(&clusters, &mut alerts, &notifier, session.recorder.as_deref()).await;
@@ -138,15 +138,19 @@ async fn send_notifications(
     let running = clusters.running().borrow().clone();
     for cluster in running {
         let (alerts, state) = (alerts.entry(cluster.name().to_owned()).or_default(), cluster.state());
+        alerts.set_certificates(cluster.certificate_problems());
         for mut notification in alerts.update(&state.clusters[0], clusters.now()) {
+            // No event of the worker reports it.
+            if notification.event == AlertEvent::CertificateExpiring {
+                tracing::warn!(cluster = cluster.name(), "{}", notification.text);
+            }
             if let Some((recorder, since)) = recorder.zip(notification.ends_incident)
                 && let Some(headline) = incident::headline(recorder, &state.clusters[0], since).await
             {
                 notification.text = format!("{RESOLVED}: {headline}");
             }
             let odd = cluster.anomalies.as_ref().map(|odd| odd.borrow().clone()).unwrap_or_default();
-            if !odd.is_empty() && matches!(notification.event, NotifyEvent::ServerErrors | NotifyEvent::DropletFailing)
-            {
+            if !odd.is_empty() && matches!(notification.event, AlertEvent::ServerErrors | AlertEvent::DropletFailing) {
                 notification.text =
                     format!("{}. Odd: {}", notification.text, crate::model::cluster::short_list(&odd, String::clone));
             }
@@ -155,9 +159,8 @@ async fn send_notifications(
     }
 }
 
-fn apply(new: Config, config: &mut Config, clusters: &mut Clusters<'_>, notifier: &mut Notifier) {
+fn apply(new: Config, config: &mut Config, clusters: &mut Clusters<'_>) {
     clusters.configure(&new);
-    notifier.configure(&new.notify);
     *config = new;
 }
 
@@ -173,7 +176,7 @@ struct ConfigFile<'a> {
 
 impl ConfigFile<'_> {
     /// Reads it again. An invalid one changes nothing.
-    async fn read(&mut self, clusters: &Clusters<'_>, notifier: &Notifier) -> Option<Config> {
+    async fn read(&mut self, clusters: &Clusters<'_>, notifier: &mut Notifier) -> Option<Config> {
         const PROBLEM: &str =
             "the configuration is invalid. dropscale goes on with the old one, but cannot be restarted";
         let flags = Flags { any_cluster: self.args.all, ..self.global.flags.clone() };
@@ -181,21 +184,22 @@ impl ConfigFile<'_> {
         if std::mem::replace(&mut self.is_invalid, loaded.is_err()) != self.is_invalid {
             // The mistakes stay in the log, since they can quote a secret.
             let (event, resolved, text) = if self.is_invalid {
-                (NotifyEvent::CannotScale, None, format!("{PROBLEM}. See its log"))
+                (AlertEvent::CannotScale, None, format!("{PROBLEM}. See its log"))
             } else {
-                (NotifyEvent::Recovered, Some(NotifyEvent::CannotScale), "The configuration is valid again".to_owned())
+                (AlertEvent::Recovered, Some(AlertEvent::CannotScale), "The configuration is valid again".to_owned())
             };
             for cluster in clusters.running().borrow().iter() {
                 notifier.send(&Notification::new(cluster.name(), event, resolved, &text, clusters.now()));
             }
         }
-        let ProgramConfig { config, hooks, .. } = loaded
+        let ProgramConfig { config, hooks, subscriptions, .. } = loaded
             .inspect_err(|errors| {
                 tracing::error!("Keeping the old configuration, because the new one is invalid: {errors}");
             })
             .ok()?;
         config.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
         self.session.hooks.configure(&config.ssh, &hooks);
+        notifier.configure(&subscriptions);
         Some(config)
     }
 }

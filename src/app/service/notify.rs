@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::alerts::Notification;
 use super::send::{SendError, send};
-use crate::config::{Notify, Receiver};
+use crate::config::{Receiver, Subscription};
 
 /// Notifications that wait for their first attempt. Further ones are dropped.
 const MAX_WAITING: usize = 100;
@@ -26,7 +26,7 @@ const MAX_AGE: Duration = Duration::from_secs(86_400);
 
 /// Sends notifications to the configured receivers.
 pub struct Notifier {
-    receivers: Vec<(Notify, mpsc::Sender<(Instant, Notification)>)>,
+    receivers: Vec<(Subscription, mpsc::Sender<(Instant, Notification)>)>,
     last_heartbeat: Option<Instant>,
     /// The heartbeats that are being sent, or whose receiver has asked for a pause.
     heartbeats: Vec<(Receiver, JoinHandle<()>)>,
@@ -34,16 +34,16 @@ pub struct Notifier {
 
 impl Notifier {
     /// Starts a task for each receiver on the current runtime. They end with this value.
-    pub fn start(config: &[Notify]) -> Self {
+    pub fn start(config: &[Subscription]) -> Self {
         let mut notifier = Self { receivers: Vec::new(), last_heartbeat: None, heartbeats: Vec::new() };
         notifier.configure(config);
         notifier
     }
 
     /// Applies a new configuration. Receivers that stay keep what is waiting for them.
-    pub fn configure(&mut self, config: &[Notify]) {
+    pub fn configure(&mut self, config: &[Subscription]) {
         let mut old = std::mem::take(&mut self.receivers);
-        let keep_or_start = |notify: &Notify| {
+        let keep_or_start = |notify: &Subscription| {
             if let Some(index) = old.iter().position(|(known, _)| known.receiver == notify.receiver) {
                 return (notify.clone(), old.swap_remove(index).1);
             }
@@ -65,7 +65,7 @@ impl Notifier {
         }
         self.last_heartbeat = Some(Instant::now());
         self.heartbeats.retain(|(_, task)| !task.is_finished());
-        for (Notify { receiver, .. }, _) in &self.receivers {
+        for (Subscription { receiver, .. }, _) in &self.receivers {
             if matches!(receiver, Receiver::Heartbeat(_)) && self.heartbeats.iter().all(|(busy, _)| busy != receiver) {
                 self.heartbeats.push((receiver.clone(), tokio::spawn(beat(receiver.clone()))));
             }
@@ -142,7 +142,7 @@ mod tests {
 
     use super::super::send::http_error;
     use super::*;
-    use crate::config::NotifyEvent;
+    use crate::config::AlertEvent;
 
     fn notification(id: &str) -> Notification {
         let (at, cluster, text) = (Timestamp::UNIX_EPOCH, "web".to_owned(), String::new());
@@ -150,7 +150,7 @@ mod tests {
             id: id.to_owned(),
             at,
             cluster,
-            event: NotifyEvent::CannotScale,
+            event: AlertEvent::CannotScale,
             resolved: None,
             text,
             ends_incident: None,
