@@ -101,9 +101,15 @@ fn a_runaway_process_is_named_with_its_droplet() {
     let mut pty = start();
     pty.expect("web005");
     pty.keys("jjjX");
-    pty.expect("Started a runaway process on web003");
+    // The order of the rows depends on which clones the demo's past has replaced.
+    let mut name = None;
+    pty.wait_for("the droplet's name", |pty| {
+        let text = pty.text();
+        name = text.split_once("Started a runaway process on ").map(|(_, rest)| rest[..6].to_owned());
+        name.as_ref().is_some_and(|name| name.ends_with(|c: char| c.is_ascii_digit()))
+    });
     pty.keys("p");
-    pty.expect("! web003  convert");
+    pty.expect(&format!("! {}  convert", name.unwrap()));
     pty.keys("X");
     pty.wait_for("the end of the process", |pty| !pty.text().contains("convert"));
 }
