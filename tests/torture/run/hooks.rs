@@ -9,6 +9,7 @@ use fastrand::Rng;
 
 use super::RandomRun;
 use super::plan::{ActorKind, Plan};
+use super::snapshots::WithRetention;
 
 pub const PREPARE_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -47,8 +48,10 @@ impl RandomRun {
     pub(super) fn hooks(&self, caller: u32) -> Arc<dyn Hooks> {
         let programs = Arc::new(self.workers.clone());
         if !self.plan.has_remote_hooks() {
-            return programs;
+            return Arc::new(WithRetention(programs, self.plan.retention()));
         }
-        self.servers.client(caller, remote_hooks(PREPARE_TIMEOUT, self.plan.has_jobs()), programs)
+        let settings =
+            CloneHooks { snapshots: self.plan.retention(), ..remote_hooks(PREPARE_TIMEOUT, self.plan.has_jobs()) };
+        self.servers.client(caller, settings, programs)
     }
 }

@@ -1,7 +1,7 @@
 //! One run in virtual time, determined by its seed. `plan` chooses what happens, `chaos` lets requests fail and kills
 //! controllers, `controllers` runs dropscale, `old` imitates `scale.go`, `people` makes manual changes, `releases` asks for
 //! versions and `reboots` for reboots, and `checker` checks each step and the end. Every fifth seed has `workers` instead of a
-//! load balancer, and `jobs` keeps them busy. Some have `hooks` that run over SSH.
+//! load balancer, and `jobs` keeps them busy. Some have `hooks` that run over SSH. `snapshots` gives old ones other uses.
 
 mod chaos;
 mod checker;
@@ -14,6 +14,7 @@ mod plan;
 mod reboots;
 pub mod recording;
 mod releases;
+mod snapshots;
 pub mod workers;
 
 use std::fmt;
@@ -95,6 +96,8 @@ pub struct Tally {
     pub removed_last_healthy: u64,
     /// Requests for a version that ended with it in use.
     pub released: u64,
+    /// Snapshots that releases deleted.
+    pub snapshots_deleted: u64,
     /// Times that the advice for a blocked release was followed.
     pub freed: u64,
     /// The longest time until everything was cleaned up after the last fault, in virtual seconds.
@@ -125,6 +128,7 @@ impl Tally {
             made_room: self.made_room + other.made_room,
             removed_last_healthy: self.removed_last_healthy + other.removed_last_healthy,
             released: self.released + other.released,
+            snapshots_deleted: self.snapshots_deleted + other.snapshots_deleted,
             freed: self.freed + other.freed,
             settled_after_s: self.settled_after_s.max(other.settled_after_s),
             fingerprint: self.fingerprint ^ other.fingerprint,
@@ -212,6 +216,7 @@ impl RandomRun {
             let (listener, queue) = (Arc::clone(&checker), plan.has_jobs().then(|| Arc::clone(&workers.queue)));
             world.before_each_call(move |call, world| {
                 lock(&listener).before_call(call);
+                lock(&listener).remember_snapshots(call, world);
                 if let Some(mut queue) = queue.as_deref().map(lock) {
                     // People or a reboot may have cured it.
                     queue.frozen.retain(|id| world.droplet(*id).is_ok_and(|droplet| droplet.unhealthy));
@@ -227,6 +232,7 @@ impl RandomRun {
     }
 
     async fn run(self) -> Result<Tally, String> {
+        self.add_earlier_snapshots();
         if self.plan.starts_with_undo() {
             self.release_first().await;
         }
@@ -235,6 +241,7 @@ impl RandomRun {
         }
         tokio::spawn(self.clone().meddle());
         tokio::spawn(self.clone().reboot_droplets());
+        tokio::spawn(self.clone().meddle_with_snapshots());
         if self.plan.has_jobs() {
             tokio::spawn(self.clone().vary_jobs());
             tokio::spawn(self.clone().meddle_with_drains());

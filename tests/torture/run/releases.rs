@@ -233,9 +233,8 @@ impl Living {
             _ if args.undo => Deployment::undo(seen)?,
             (None, Some(running)) => running,
             (name, _) => {
-                let name = name
-                    .clone()
-                    .unwrap_or_else(|| world.with(|world| world.add_snapshot("fresh", Flaw::None)).to_string());
+                let name =
+                    name.clone().unwrap_or_else(|| self.run.take_snapshot_for_release(&mut self.rng).to_string());
                 let cloud = self.cloud();
                 let mut image = find_image(&*cloud, &name).await.ok()?;
                 // The real command waits until a late API shows its snapshot.

@@ -12,6 +12,7 @@ mod rejected;
 mod report;
 mod seen;
 mod settled;
+mod snapshots;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -78,6 +79,7 @@ pub struct Checker {
     /// The images that were rejected or rolled back, and when.
     rejected: BTreeMap<u64, Timestamp>,
     pub(super) servers: Option<SshServers>,
+    pub(super) snapshots: snapshots::KnownSnapshots,
     broken: Option<String>,
     steps: VecDeque<String>,
     pub(super) tally: Tally,
@@ -113,6 +115,7 @@ impl Checker {
             reboots: BTreeMap::new(),
             rejected: BTreeMap::new(),
             servers: None,
+            snapshots: snapshots::KnownSnapshots::keeping(plan.retention().keep),
             broken: None,
             steps: VecDeque::new(),
             tally: Tally::default(),
@@ -184,7 +187,7 @@ impl Checker {
             }
             return;
         }
-        if let Some(fault) = self.check_action(call, world) {
+        if let Some(fault) = self.check_deleted_snapshot(call, world).or_else(|| self.check_action(call, world)) {
             self.fault(now, &fault);
         }
         self.check(call, &before, now);

@@ -1,0 +1,69 @@
+//! No snapshot that is needed or foreign is ever deleted. The checker knows who took each one, and reads no proof.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use dropscale::cluster::Release;
+use dropscale::simulator::{Call, World};
+
+use super::super::snapshots::CONFIGURED;
+use super::Checker;
+
+/// For this long, dropscale trusts the lists that it has read for a deletion.
+const LISTS_VALID_FOR: Duration = Duration::from_secs(30);
+
+#[derive(Default)]
+pub struct KnownSnapshots {
+    keep: Option<usize>,
+    /// Those that `deploy` took.
+    pub taken: BTreeSet<u64>,
+    /// When people renamed one, or another cluster released it.
+    pub claimed: BTreeMap<u64, i64>,
+    /// The names before the last request.
+    names: BTreeMap<u64, String>,
+}
+
+impl KnownSnapshots {
+    pub fn keeping(keep: Option<usize>) -> Self {
+        Self { keep, ..Self::default() }
+    }
+}
+
+impl Checker {
+    pub fn remember_snapshots(&mut self, call: &Call, world: &World) {
+        if deleted_snapshot(call).is_some() {
+            self.snapshots.names = world.images().iter().map(|image| (image.id, image.name.clone())).collect();
+        }
+    }
+
+    pub(super) fn check_deleted_snapshot(&mut self, call: &Call, world: &World) -> Option<String> {
+        let id = deleted_snapshot(call)?;
+        let name = self.snapshots.names.get(&id).cloned()?;
+        self.tally.snapshots_deleted += 1;
+        let unnoticed_ms = i64::try_from((self.grace + LISTS_VALID_FOR).as_millis()).unwrap();
+        let is_known = |at_ms: i64| world.now_ms() - at_ms > unnoticed_ms;
+        let is_run =
+            world.droplets().any(|it| it.image == id && (self.ours.contains(&it.id) || is_known(it.created_at_ms)));
+        let tags = world.droplets().flat_map(|droplet| &droplet.tags);
+        let release = tags.filter_map(|tag| Release::parse(&self.spec.clone_prefix, tag)).max();
+        let why = [
+            (!self.snapshots.taken.contains(&id), "deploy did not take"),
+            (
+                self.snapshots.keep.is_none_or(|keep| self.snapshots.taken.range(id + 1..).count() < keep),
+                "is to be kept",
+            ),
+            (name == CONFIGURED, "the configuration names"),
+            (
+                self.snapshots.claimed.get(&id).is_some_and(|at_ms| is_known(*at_ms)),
+                "was renamed or released elsewhere",
+            ),
+            (is_run, "a droplet runs"),
+            (release.is_some_and(|it| [it.in_use.image, it.other.image].contains(&id)), "is in use or the way back"),
+        ];
+        why.into_iter().find(|(is_true, _)| *is_true).map(|(_, why)| format!("snapshot {id} was deleted, which {why}"))
+    }
+}
+
+fn deleted_snapshot(call: &Call) -> Option<u64> {
+    call.path.strip_prefix("/v2/snapshots/").filter(|_| call.method == "DELETE")?.parse().ok()
+}
