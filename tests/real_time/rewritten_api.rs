@@ -24,6 +24,21 @@ pub fn rewritten(api: &Api, rewrite: impl Fn(&str, &mut Value) + Send + Sync + '
     })
 }
 
+/// Like [`rewritten`], for the requests that the simulator does not know: a response of `rewrite` has the status 200.
+pub fn extended(api: &Api, rewrite: impl Fn(&str, &mut Value) + Send + Sync + 'static) -> Server {
+    let address = api.url.trim_start_matches("http://").to_owned();
+    Server::start(move |asked, _| {
+        let (status, headers, body) = forward(&address, asked);
+        let Ok(original) = serde_json::from_str::<Value>(&body) else {
+            return with_headers(status, &headers, body.as_bytes());
+        };
+        let mut body = original.clone();
+        rewrite(asked.line.split_once("/v2/").unwrap().1, &mut body);
+        let status = if status == 404 && body != original { 200 } else { status };
+        with_headers(body.as_u64().map_or(status, |it| it.try_into().unwrap()), &headers, body.to_string().as_bytes())
+    })
+}
+
 pub fn forward(address: &str, asked: &Asked) -> (u16, String, String) {
     let mut stream = TcpStream::connect(address).unwrap();
     let headers = asked.headers.replace("bearer", "Bearer");

@@ -4,5 +4,6 @@ mod command;
 mod haproxy;
 mod late;
 mod real_requests;
-mod site;
+pub mod site;
+mod snapshots;
 mod unread;

@@ -72,7 +72,7 @@ impl Site {
         crate::commands::type_into(&self.command(line), typed).1
     }
 
-    fn command(&self, line: &str) -> Command {
+    pub fn command(&self, line: &str) -> Command {
         let mut command = launcher::dropscale(self.home.path());
         command.env("DIGITALOCEAN_API_URL", &self.api.url);
         command.env("DIGITALOCEAN_ACCESS_TOKEN", "simulated").args(line.split(' '));

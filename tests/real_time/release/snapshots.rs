@@ -1,0 +1,155 @@
+//! `release.keep_snapshots`, and what `cost` and `doctor` say about snapshots.
+
+use std::hash::Hasher;
+
+use dropscale::simulator::{ApiError, ApiFault, Flaw, World};
+use serde_json::{Value, json};
+
+use super::site::Site;
+use crate::rewritten_api::{items, rewritten};
+
+const KEEP_ONE: &str = "release.keep_snapshots = 1\n";
+
+fn snapshots(site: &Site) -> Vec<String> {
+    site.api.world.with(|world| world.images().iter().map(|image| image.name.clone()).collect())
+}
+
+fn proofs(site: &Site) -> usize {
+    site.api.world.with(|world| world.tags().iter().filter(|(tag, _)| tag.starts_with("dropscale-snapshot:")).count())
+}
+
+/// Adds a snapshot as an earlier `deploy` would have left it.
+fn add_taken(site: &Site, name: &str) -> u64 {
+    let (base, mut checksum) = (site.api.id("base"), fnv::FnvHasher::default());
+    checksum.write(name.as_bytes());
+    site.api.world.with(|world| {
+        let id = world.add_snapshot(name, Flaw::None);
+        world.create_tag(&format!("dropscale-snapshot:web:{base}:{id}:{:016x}", checksum.finish())).unwrap();
+        id
+    })
+}
+
+#[test]
+fn a_release_deletes_what_its_plan_names_and_keeps_the_way_back() {
+    let site = Site::new(1, KEEP_ONE);
+    for _ in 0..2 {
+        assert!(!site.run("deploy --yes -o text", 0).text.contains("older snapshot"));
+    }
+    let before = snapshots(&site);
+    let [.., first, second] = &before[..] else { panic!("{before:?}") };
+    let plan = site.run("deploy --dry-run", 0).document;
+    assert_eq!(plan["plan"]["deleted_snapshots"][0]["name"], *first);
+    assert_eq!(plan["requests"][1]["method"], "DELETE");
+    site.run("deploy --yes -o text", 0)
+        .says(&format!("it deletes 1 older snapshot for good, which saves $0.14/mo: {first}."))
+        .says(&format!("Deleted older snapshots: {first}\n"));
+    let after = snapshots(&site);
+    assert_eq!((&after[..4], after.len(), proofs(&site)), (&["snap", "a", "b", second].map(str::to_owned)[..], 5, 2));
+    site.run("rollback --yes", 0).says(&format!("{second} is in use again"));
+    assert_eq!(snapshots(&site), after);
+    site.run("rollback a --yes", 2).says("run `dropscale deploy NAME`");
+}
+
+#[test]
+fn a_snapshot_that_is_foreign_or_used_anywhere_is_kept() {
+    let mut site = Site::new(1, KEEP_ONE);
+    site.configure("[clusters.api]\ntag = 'api'\nbase_droplet = 'api'\nsnapshot = 'configured'\nclone_prefix = 'api'\nload_balancer = 'api'\n");
+    let [_, renamed, run, pooled, released, recorded, _] =
+        ["configured", "old", "run", "pooled", "released", "recorded", "unused"].map(|name| add_taken(&site, name));
+    site.api.world.with(|world| {
+        world.rename_snapshot(renamed, "golden");
+        // A person has chosen the same name.
+        world.add_snapshot("unused", Flaw::None);
+        let (region, size) = (world.scenario().region.clone(), "s-1vcpu-2gb".to_owned());
+        let staging =
+            dropscale::cloud::NewDroplet { name: "staging".to_owned(), region, size, image: run, ..Default::default() };
+        world.create_droplet(&staging).unwrap();
+        world.create_tag(&format!("dropscale-release:shop:2:accepted:7:s-1vcpu-1gb:{released}:s-1vcpu-1gb")).unwrap();
+        let record =
+            format!("dropscale-deploy:shop:1780000000:1:2:1780000000:release:{recorded}:s-1vcpu-1gb:::::3::ci");
+        world.create_tag(&record).unwrap();
+    });
+    let proxy = rewritten(&site.api, move |path, body| {
+        if path.starts_with("droplets/autoscale?") {
+            *body = json!({ "autoscale_pools": [{ "id": "p", "droplet_template": { "image": pooled.to_string() } }] });
+        }
+    });
+    site.api.url.clone_from(&proxy.address);
+    site.run("deploy --yes --cluster web -o text", 0).says("Deleted older snapshots: unused\n");
+    assert_eq!(snapshots(&site)[3..10], ["configured", "golden", "run", "pooled", "released", "recorded", "unused"]);
+}
+
+#[test]
+fn a_release_that_fails_or_has_no_setting_deletes_nothing() {
+    for (settings, flaw, code) in [(KEEP_ONE, Flaw::Dead, 1), ("", Flaw::None, 0)] {
+        let site = Site::new(1, settings);
+        site.configure("health = '2s'\n");
+        for name in ["first", "second"] {
+            add_taken(&site, name);
+        }
+        site.api.world.with(|world| world.add_snapshot("next", flaw));
+        site.run("deploy next --yes", code);
+        assert_eq!(snapshots(&site).len(), 6);
+    }
+}
+
+#[test]
+fn a_missing_scope_or_a_gap_in_the_account_is_only_a_warning() {
+    let site = Site::new(1, KEEP_ONE);
+    add_taken(&site, "old");
+    let refuse = |world: &mut World| {
+        world.inject(|call| match (call.method, call.path.starts_with("/v2/snapshots/")) {
+            ("DELETE", true) => ApiFault::Error(ApiError::new(403, "You are not authorized to perform this operation")),
+            _ => ApiFault::None,
+        });
+    };
+    site.api.world.with(refuse);
+    site.run("deploy --yes -o text", 0)
+        .says("needs the scopes snapshot:delete and image:delete")
+        .says("warning: these snapshots still exist, and the next release tries again: old");
+    site.run("doctor -o text", 1).says("the token may not delete snapshots");
+
+    let mut site = Site::new(1, KEEP_ONE);
+    add_taken(&site, "old");
+    let proxy = rewritten(&site.api, |path, body| {
+        for droplet in
+            items(body, "droplets").into_iter().filter(|_| path.starts_with("droplets?") && !path.contains("tag_name"))
+        {
+            droplet["image"] = Value::Null;
+        }
+    });
+    site.api.url.clone_from(&proxy.address);
+    site.run("deploy --yes -o text", 0)
+        .says("warning: cannot tell which older snapshots the release deletes: DigitalOcean does not say which image base runs");
+    assert!(snapshots(&site).contains(&"old".to_owned()));
+}
+
+#[test]
+fn cost_and_doctor_name_what_unneeded_snapshots_cost() {
+    let site = Site::new(1, "");
+    add_taken(&site, "old");
+    site.run("cost -o text", 0).says("You also pay $0.42/mo for 3 snapshots that the cluster does not need");
+    assert_eq!(site.run("cost", 0).document["unneeded_snapshots"]["count"], 3);
+    site.run("doctor -o text", 0)
+        .says("you pay $0.14/mo for 1 snapshot that this cluster does not need: old\n  To let each release delete")
+        .says(
+            "you pay $0.28/mo for 2 snapshots that this cluster does not need: a, b\n  dropscale never deletes these",
+        );
+}
+
+#[test]
+fn the_interface_names_them_before_it_asks() {
+    let site = Site::new(1, KEEP_ONE);
+    for name in ["old", "newer"] {
+        add_taken(&site, name);
+    }
+    let mut pty = crate::tui::terminal::pty::Pty::run(&mut site.command("--cluster web"), (120, 36));
+    pty.expect("web001");
+    pty.keys(":deploy a\r");
+    pty.expect("deletes 1 older snapshot");
+}
+
+#[test]
+fn the_library_ignores_the_setting() {
+    assert!(dropscale::config::parse_str(&format!("{}{KEEP_ONE}", super::site::NAMES), "config.toml").is_ok());
+}
