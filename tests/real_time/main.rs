@@ -4,6 +4,7 @@
 
 mod account;
 mod backtest;
+mod certificates;
 mod cloud;
 mod commands;
 #[path = "../common.rs"]

@@ -1,5 +1,6 @@
 //! An account without a configuration: the commands that look at it, and leaving.
 
+mod beside_clusters;
 mod commands;
 mod contents;
 mod undo;

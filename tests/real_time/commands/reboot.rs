@@ -83,6 +83,7 @@ fn yes_does_not_interrupt_jobs() {
     for flags in [&["--yes"][..], &["--yes", "--power-cycle"], &["--interrupt-jobs"]] {
         assert_eq!(exit_code(flags), 3, "{flags:?}");
     }
+    assert_eq!(exit_code(&["base", "--yes"]), 3);
     let (code, shown) = type_into(&reboot(&[]), "y\nn\n");
     assert!(code == 3 && shown.contains("Interrupt its jobs? [y/N]") && api.is_unchanged(), "{shown}");
     assert_eq!(type_into(&reboot(&[]), "y\ny\n").0, 0);
@@ -99,4 +100,55 @@ fn the_client_does_not_repeat_a_reboot_whose_response_is_lost() {
         let (code, document, err) = quick(&api, &["reboot", "web001", "--yes"]);
         assert_eq!((code, reboots(&api)), (0, vec!["reboot"]), "{document} {err}");
     }
+}
+
+fn rebooted(api: &Api) -> Vec<String> {
+    api.world.with(|world| {
+        let reboots = world.all_actions().filter(|action| action.kind == "reboot");
+        let mut names: Vec<String> =
+            reboots.map(|action| world.droplet(action.droplet).unwrap().name.clone()).collect();
+        names.reverse();
+        names
+    })
+}
+
+#[test]
+fn all_reboots_the_clones_and_then_the_base_droplet_with_only_one_outside_at_a_time() {
+    let api = Api::new(4, 0.25);
+    let (off, guest) = (api.id("web002"), api.id("web004"));
+    let fewest = std::sync::Arc::new(std::sync::atomic::AtomicUsize::new(usize::MAX));
+    let seen = std::sync::Arc::clone(&fewest);
+    api.world.with(|world| {
+        world.power_off(off);
+        world.untag_droplet("dropscale:clone:web:web", guest).unwrap();
+        world.after_each_call(move |_, world| {
+            seen.fetch_min(world.balancers()[0].members.len(), std::sync::atomic::Ordering::SeqCst);
+        });
+    });
+    let (code, planned, _) = quick(&api, &["reboot", "--all", "--dry-run"]);
+    assert!(
+        code == 0 && api.is_unchanged() && planned.to_string().contains("web002 is skipped: it is off"),
+        "{planned}"
+    );
+    let (code, document, err) = quick(&api, &["reboot", "--all", "--yes"]);
+    assert_eq!((code, &document["skipped"]), (0, &json!(["web004", "web002"])), "{document} {err}");
+    assert_eq!(document["rebooted"], json!(["web001", "web003", "base"]));
+    assert_eq!(rebooted(&api), ["web001", "web003", "base"]);
+    assert_eq!((fewest.load(std::sync::atomic::Ordering::SeqCst), api.members().len()), (4, 5));
+    assert_eq!(quick(&api, &["reboot", "web001", "web004", "--yes"]).0, 3, "a guest is refused before anything starts");
+    assert_eq!(rebooted(&api).len(), 3);
+}
+
+#[test]
+fn several_reboots_stop_at_the_first_that_fails() {
+    let api = Api::new(3, 0.25);
+    let path = format!("/v2/droplets/{}/actions", api.id("web001"));
+    let refusal = ApiFault::Error(ApiError::new(422, "no"));
+    let fault =
+        move |call: &Call| if call.method == "POST" && call.path == path { refusal.clone() } else { ApiFault::None };
+    api.world.with(|world| world.inject(fault));
+    let (code, document, err) = quick(&api, &["reboot", "web003", "web003", "web001", "base", "--yes"]);
+    assert_eq!((code, &document["rebooted"]), (1, &json!(["web003"])), "{document} {err}");
+    assert!(document["msg"].as_str().unwrap().contains("run `dropscale reboot web001 base"), "{document}");
+    assert_eq!((rebooted(&api), api.members().len()), (vec!["web003".to_owned()], 4));
 }

@@ -65,7 +65,7 @@ fn the_simulator_meets_the_assumptions_and_gets_only_reads() {
     let report = report(&api.url);
     assert_eq!(with_result(&report, "fails"), [""; 0]);
     // The invoice is empty on the first day of a month.
-    let may_be_unseen = ["gpu", "late_", "new_", "invoice", "pool_history", "actions", "create_action"];
+    let may_be_unseen = ["gpu", "late_", "new_", "invoice", "pool_history", "actions", "create_action", "insights"];
     let unseen = with_result(&report, "not seen");
     assert!(unseen.iter().all(|id| may_be_unseen.iter().any(|start| id.starts_with(start))), "{unseen:?}");
     assert_eq!(seen(&report, "droplet_step")["seconds"], 120.0);
@@ -73,7 +73,7 @@ fn the_simulator_meets_the_assumptions_and_gets_only_reads() {
     assert_eq!(seen(&report, "health_checks")["labels"], json!(["lb_id", "server"]));
     assert_eq!(seen(&report, "snapshots")["id"], json!(["digits"]));
     let requests = api.requests();
-    assert!(requests.len() < 40 && requests.iter().all(|request| request.starts_with("GET ")), "{requests:?}");
+    assert!(requests.len() < 43 && requests.iter().all(|request| request.starts_with("GET ")), "{requests:?}");
     // IDs, addresses and times have longer numbers.
     let text = report.to_string();
     let is_long = |number: &str| number.matches('.').count() > 2 || number.split('.').any(|digits| digits.len() > 4);
@@ -195,4 +195,33 @@ fn only_an_earlier_report_is_overwritten_and_none_is_written_without_a_valid_tok
     assert!(api.requests().iter().all(|request| request.starts_with("GET ")));
     let rejecting = crate::cloud::server::Server::always(401, "{}");
     assert!(code(&rejecting.address, &["new"]) == 4 && !home.path().join("new").exists());
+}
+
+#[test]
+fn it_says_what_insights_answers_without_any_name_of_the_account() {
+    let api = Api::of(&account());
+    let unavailable = report(&api.url);
+    assert!(
+        with_result(&unavailable, "not seen").contains(&"insights") && seen(&unavailable, "insights")["status"] == 404
+    );
+    let ids = ["zzmarker-base", "zzmarker001"].map(|name| api.id(name));
+    let proxy = crate::rewritten_api::extended(&api, move |path, body| {
+        if path.starts_with("insights/query/zzmarker1/prom/api/v1/query_range?query=do.droplets.cpu_utilization&") {
+            let now = jiff::Timestamp::now().as_second();
+            let values = json!([[now - 400, "1"], [now - 200, "2"], [now - 5, "2"]]);
+            let labels =
+                |id| json!({ "resource_urn": format!("do:droplet:{id}"), "resource_name": MARKER, MARKER: "x" });
+            *body = json!({ "data": { "result": ids.map(|id| json!({ "metric": labels(id), "values": values })) } });
+        }
+    });
+    let found = report(&proxy.address);
+    for id in ["insights", "insights_labels", "insights_age", "insights_limit"] {
+        assert!(with_result(&found, "holds").contains(&id), "{id} in {found}");
+    }
+    assert_eq!(
+        seen(&found, "insights_labels"),
+        &json!({ "labels": ["other", "resource_name", "resource_urn"], "other_labels": 1 })
+    );
+    assert_eq!(seen(&found, "insights_droplets")["share"], 0.5);
+    assert!((200..260).contains(&seen(&found, "insights_age")["oldest_seconds"].as_i64().unwrap()));
 }
