@@ -134,7 +134,8 @@ pub fn invoice((start_ms, charges): &(i64, Vec<Charge>)) -> Value {
 pub fn charge(charge: &Charge) -> Value {
     json!({
         "product": if charge.droplet.is_some() { "Droplets" } else { "Load Balancers" },
-        "resource_id": charge.droplet.map(|id| id.to_string()), "resource_uuid": charge.uuid,
+        "resource_id": charge.droplet.map(|id| id.to_string()).unwrap_or_default(),
+        "resource_uuid": charge.uuid.as_deref().unwrap_or_default(),
         "description": charge.description, "amount": format!("{:.2}", charge.amount),
         "duration": format!("{:.0}", charge.hours), "duration_unit": "Hours",
         "start_time": time(charge.from_ms), "end_time": time(charge.until_ms), "project_name": "web", "category": "iaas",
