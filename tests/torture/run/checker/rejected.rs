@@ -52,7 +52,11 @@ impl Checker {
         let runs = |name: &str| {
             let mut named = self.droplets.iter().filter(|(id, seen)| seen.name == name || id.to_string() == name);
             let (_, only) = named.next().filter(|_| named.next().is_none())?;
-            if name == self.spec.base_droplet { record.as_ref()?.base_image } else { Some(only.image) }
+            if name == self.spec.base_droplet {
+                return record.as_ref()?.base_image;
+            }
+            // The commands refuse an unmanaged droplet. It can have the name of a deleted clone that a stale list still shows.
+            only.tags.contains(&self.spec.ownership_tag()).then_some(only.image)
         };
         let is_bad = |command: &&str| {
             let image = match command.split(' ').collect::<Vec<_>>()[..] {
