@@ -104,3 +104,27 @@ fn an_ambiguous_file_is_refused_with_the_option_that_settles_it() {
     assert_eq!(code, 0, "{err}");
     assert!(err.contains("requests.csv: 60 rows, one a minute, requests per second, 2 March 2026, UTC\n"), "{err}");
 }
+
+#[test]
+fn the_text_says_when_a_higher_target_would_change_nothing() {
+    let home = tempfile::tempdir().unwrap();
+    let path = |name: &str| home.path().join(name).to_str().unwrap().to_owned();
+    let rows: Vec<String> = (0..120).map(|minute| format!("{minute},6000\n")).collect();
+    std::fs::write(path("steady.csv"), format!("minute,requests per minute\n{}", rows.concat())).unwrap();
+    let names =
+        "[clusters.web]\ntag='web'\nbase_droplet='base'\nsnapshot='snap'\nclone_prefix='web'\nload_balancer='lb'\n";
+    let text = |settings: &str, capacity: &str| {
+        std::fs::write(path("config.toml"), format!("{names}{settings}")).unwrap();
+        let (config, trace) = (path("config.toml"), path("steady.csv"));
+        let arguments = ["--config", &config, "--trace", &trace, "--capacity", capacity, "--output", "text"];
+        let (code, out, err) = program(home.path(), None, &arguments);
+        assert_eq!(code, 0, "{err}");
+        out
+    };
+    assert!(text("target.cpu = 60\nforecast = 'full'", "50").contains("all targets from 54% to 80% plan for 80% CPU"));
+    assert!(text("target.cpu = 60", "1000").contains("the targets above 60% change nothing"));
+    for settings in ["target.cpu = 60", "target.cpu = 50\nforecast = 'full'"] {
+        let out = text(settings, "50");
+        assert!(!out.contains("change nothing") && !out.contains("changes almost nothing"), "{out}");
+    }
+}

@@ -17,13 +17,15 @@ use crate::app::program::session::Session;
 use crate::app::program::subject::Subject;
 use crate::config::{self, Environment};
 use crate::control::backtest::replay::{self, Droplets};
-use crate::control::backtest::report::{BacktestInput, CapacityOrigin, LEARNING_PERIOD, Report, assumed_capacity};
+use crate::control::backtest::report::{
+    BacktestInput, CapacityOrigin, LEARNING_PERIOD, Report, ReportRow, assumed_capacity,
+};
 use crate::control::backtest::savings::{assumed_policy, mean_price};
 use crate::control::backtest::{ReplayOutcome, Traffic, chart};
 use crate::control::observe::{PastTraffic, read_traffic};
 use crate::io::trace::{self, Trace, TraceOptions, TraceUnit};
 use crate::model::cluster::{Metric, Observation, Price, Sample, Series, format_duration, plural};
-use crate::model::policy::{ForecastMode, Policy, Refusal};
+use crate::model::policy::{ForecastMode, Policy, Refusal, capped_cpu_targets};
 
 #[derive(Debug, Clone, Args)]
 pub struct BacktestArgs {
@@ -132,12 +134,14 @@ async fn replay_file(
         let config = config::load_ignoring_hooks(&global.flags, environment)?;
         (config, read_droplets(Session::open(global, environment, console), console).await)
     } else {
-        console.note("No configuration found: using the settings that `dropscale init` writes");
+        console.note("No configuration found: using the default settings and the recommended CPU target");
         (config::parse_str(&config::example_file(), "config.toml")?, (None, PastTraffic::default()))
     };
     let cluster = config.cluster();
-    let input = BacktestInput { earlier, ..input(args, traffic, Some(trace.unit), past, price, &cluster.policy) };
-    Ok(Report::new(input, &args.targets, &cluster.spec, &cluster.policy))
+    let forecast = if has_config { cluster.policy.forecast } else { ForecastMode::Off };
+    let policy = Policy { forecast, ..Policy::clone(&cluster.policy) };
+    let input = BacktestInput { earlier, ..input(args, traffic, Some(trace.unit), past, price, &policy) };
+    Ok(Report::new(input, &args.targets, &cluster.spec, &policy))
 }
 
 fn read_file(file: &Path, options: &TraceOptions) -> Result<Trace, Failure> {
@@ -213,6 +217,9 @@ fn text(report: &Report, style: Style) -> String {
     let cluster = style.paint(Ink::Strong, &safe(&report.cluster, style));
     let mut text = format!("{cluster}  {} to {} UTC\n\n", time(traffic.start), time(traffic.end()));
     text += &table(report, style);
+    if let Some(advice) = futile_targets(report) {
+        let _ = writeln!(text, "\n{advice}");
+    }
     if let Some(row) = report.main_row() {
         let columns = chart::columns(traffic, report.input.droplets.capacity, &row.outcome.serving, chart::WIDTH);
         let (title, legend) = (style.paint(Ink::Strong, &row.title), chart::legend(style.ascii));
@@ -252,6 +259,24 @@ fn table(report: &Report, style: Style) -> String {
         add("Actual droplets", actual, "");
     }
     table.render(style)
+}
+
+/// Says if a higher CPU target would save nothing, because the table invites to try one.
+fn futile_targets(report: &Report) -> Option<String> {
+    let cpu = |row: &ReportRow| row.policy.targets.get(&Metric::Cpu).copied().filter(|_| row.policy.targets.len() == 1);
+    let main = report.main_row()?;
+    let (target, capped) = (cpu(main)?, capped_cpu_targets());
+    if main.policy.forecast == ForecastMode::Full && capped.contains(&target) {
+        let (from, to) = capped.into_inner();
+        return Some(format!(
+            "With the forecast, all targets from {from}% to {to}% plan for {to}% CPU.\n\
+             A higher target in this range changes almost nothing."
+        ));
+    }
+    let is_higher = |row: &&ReportRow| cpu(row) > Some(target) && row.policy.forecast == main.policy.forecast;
+    let mut higher = report.rows.iter().filter(is_higher).peekable();
+    (higher.peek().is_some() && higher.all(|row| row.outcome == main.outcome))
+        .then(|| format!("With this traffic, the targets above {target}% change nothing."))
 }
 
 fn measured(report: &Report) -> Vec<String> {

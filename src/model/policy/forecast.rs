@@ -5,6 +5,7 @@
 //! usage only tells how much work there is now, because it is unknown for droplets that no longer exist.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -112,6 +113,11 @@ impl Forecast {
 /// Returns the mean that known moments are planned for.
 pub(super) fn planned_limit(metric: Metric, target: f64) -> f64 {
     if metric == Metric::Cpu { (target * PEAK_ALLOWANCE).min(MAX_CPU).max(target) } else { target * PEAK_ALLOWANCE }
+}
+
+/// Returns the CPU targets for which the forecast plans alike, because they all reach its cap.
+pub(crate) fn capped_cpu_targets() -> RangeInclusive<f64> {
+    (MAX_CPU / PEAK_ALLOWANCE).ceil()..=MAX_CPU
 }
 
 /// Forecasts what a metric with a target will need, given the number of droplets that serve or soon will. `None` if the requests are unknown.

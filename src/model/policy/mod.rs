@@ -19,6 +19,7 @@ mod trend;
 pub use decide::decide;
 pub use decision::{Decision, Need, Projected, Reason, Rule, ScalingAction, Vote};
 pub(crate) use explain::Explanation;
+pub(crate) use forecast::capped_cpu_targets;
 pub use forecast::{FORECAST_RANGE, Forecast, forecast};
 pub use refusal::{NotChanged, NotReleased, NotRemovable, Refusal};
 pub use schedule::{Limits, Schedule, ScheduleEntry, SchedulePeriod};
