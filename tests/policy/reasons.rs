@@ -64,7 +64,7 @@ fn lost_droplets_are_the_cause_and_not_the_load() {
     assert_eq!(with(|all| all[2].droplet.status = DropletStatus::Off), "4 → 5: web002 is off, CPU 77% expected");
     assert_eq!(with(|all| all[2].health = Health::Unhealthy), "4 → 5: web002 failed, CPU 77% expected");
     assert_eq!(with(|all| all[2].attached = false), "4 → 5: web002 is detached, CPU 77% expected");
-    assert_eq!(with(|all| all.truncate(3)), "3 → 4: only 3 of 4 droplets still serve, CPU 77% expected");
+    assert_eq!(with(|all| all.truncate(3)), "3 → 4: the load of 4 droplets is now on 3, CPU 77% expected");
 }
 
 fn any_cluster() -> impl Strategy<Value = (Observation, Policy)> {

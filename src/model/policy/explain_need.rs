@@ -100,7 +100,7 @@ impl Need {
             Some(growth) if fits_now => (growth, Some(measured)),
             _ if fits_now && self.forecast.is_none() => (format!("{measured} needs room for peaks"), None),
             _ if is_up && self.is_shared() && self.droplets <= before => {
-                (format!("only {now} of {before} droplets still serve"), Some(measured))
+                (format!("the load of {before} droplets is now on {now}"), Some(measured))
             }
             _ => return self.explain_load(decision, observation),
         };
