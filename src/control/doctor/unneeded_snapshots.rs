@@ -32,7 +32,8 @@ pub(crate) fn check_unneeded_snapshots(
         note(problem(&ours), "", solution.to_owned())
     });
     let by_hand = (!others.is_empty()).then(|| {
-        let solution = format!("Unless they are backups, delete them: `{}`", UnneededSnapshot::delete_command(&others));
+        let command = UnneededSnapshot::delete_command(&others);
+        let solution = format!("Unless they are backups or wait for their release, delete them: `{command}`");
         note(
             problem(&others),
             "dropscale never deletes these, because it has no proof that `deploy` took them.",
