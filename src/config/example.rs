@@ -13,7 +13,10 @@ const HEAD: &str = "\
 # Do not store the API token here: use --token-file, DIGITALOCEAN_ACCESS_TOKEN or doctl.
 ";
 
-/// Returns a configuration to start from: examples for the required settings and a target, all others commented out. Thresholds are
+/// The sections and names of the optional settings whose examples are not commented out.
+const RECOMMENDED: [(&str, &str); 2] = [("", "forecast"), ("target", "cpu")];
+
+/// Returns a configuration to start from: examples for the required and the recommended settings, all others commented out. Thresholds are
 /// left out, because a cluster is scaled by targets or by thresholds.
 pub fn example_file() -> String {
     let mut text = HEAD.to_owned();
@@ -34,13 +37,13 @@ fn write_field(text: &mut String, field: &FieldInfo) {
         Fallback::Default(value) if value.as_array().is_none_or(|items| !items.is_empty()) => Some(value),
         _ => None,
     };
-    let Some(value) = default.or(field.example.as_ref()) else { return };
+    let is_recommended = RECOMMENDED.contains(&(field.section.name, field.name));
+    let Some(value) = default.filter(|_| !is_recommended).or(field.example.as_ref()) else { return };
     if field.section.name == "keys" {
         let line = format!("# {} = {}", field.name, key_or_list(value));
         let _ = writeln!(text, "{line:<44}  # {}", field.doc);
         return;
     }
-    let is_recommended = field.section.name == "target" && field.name == "cpu";
     let mark = if field.fallback == Fallback::Required || is_recommended { "" } else { "# " };
     let _ = write!(text, "\n{}{mark}{} = {value}\n", comment(&field.doc), field.name);
 }

@@ -66,7 +66,7 @@ pub struct FieldInfo {
     pub fallback: Fallback,
     /// The environment variable that overrides the file.
     pub variable: Option<String>,
-    /// An example, if there is no default to show.
+    /// An example, if there is no default to show or another value is recommended.
     pub example: Option<Value>,
     /// Explains the setting in one or two sentences.
     pub doc: String,

@@ -17,8 +17,8 @@ const RECOMMENDED_CPU_TARGET: i64 = 60;
 
 /// What a cluster without a load balancer usually needs.
 const JOB_EXAMPLES: [(&str, &str); 4] = [
-    (r#"clone.drain = { ssh = "systemctl stop worker" }"#, "Stops a worker, and succeeds once it is idle."),
-    (r#"clone.check = { ssh = "systemctl is-active worker" }"#, "Succeeds while a worker is healthy."),
+    (r#"clone.drain = { ssh = "systemctl stop worker" }"#, "Stops a queue worker, and succeeds once it is idle."),
+    (r#"clone.check = { ssh = "systemctl is-active worker" }"#, "Succeeds while a queue worker is healthy."),
     (r#"metrics.backlog.command = "/usr/local/bin/count-jobs""#, "Prints the number of waiting and running jobs."),
     ("metrics.backlog.per_droplet = 8", "How many of them need one droplet."),
 ];
@@ -51,7 +51,7 @@ impl NewCluster {
         let mut lines = vec![
             (text("tag", &self.tag), "All droplets with this tag belong to the cluster."),
             (text("base_droplet", &self.base_droplet), "It is never removed."),
-            (text("snapshot", &self.snapshot), "New droplets are created from it. Take a new one after each release."),
+            (text("snapshot", &self.snapshot), "New droplets are created from it, until `deploy` releases another."),
             (text("clone_prefix", &self.clone_prefix), "The names of new droplets start with this."),
             match self.load_balancer.as_str() {
                 "" => ("load_balancer = false".to_owned(), "The droplets fetch their own work."),

@@ -80,9 +80,9 @@ pub fn read_policy(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> 
     );
     let forecast = input.read(
         &CLUSTER,
-        one_of("forecast", &["off", "advise", "on", "full"]).default("off"),
+        one_of("forecast", &["off", "advise", "on", "full"]).default("off").example("full"),
         "With targets: learn from the requests of the last two weeks. `on` starts droplets before they are usually needed, `full` also \
-         keeps only as many as usually are, and `advise` only recommends.",
+         keeps only as many as usually are, and `advise` only shows the forecast. We recommend `full` behind an HTTP load balancer.",
     );
     let scaling_interval = input.read(
         &CLUSTER,
@@ -134,7 +134,7 @@ fn read_rules(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Polic
     let fast_path = input.read(
         &CLUSTER,
         flag("fast_path").default(false),
-        "Also read the CPU usage over SSH every second, and add droplets within 40 seconds when it is above 90%. docs/fast-path.md explains it.",
+        "Also read the CPU usage over SSH every second, and add droplets within 40 seconds when it is above 90%. docs/autoscaling-rules.md explains it.",
     );
     let own = read_metrics(input, resolve);
     let mut targets = read_targets(input);

@@ -14,7 +14,7 @@ use dropscale::cluster::{Metric, tags_markdown};
 use dropscale::commands::command_line;
 use dropscale::config::{Fallback, FieldInfo, example_file, fields, parse_str};
 use dropscale::glossary;
-use dropscale::policy::{Policy, Thresholds};
+use dropscale::policy::{ForecastMode, Policy, Thresholds};
 use dropscale::tui::Keymap;
 
 fn project(path: &str) -> PathBuf {
@@ -65,7 +65,7 @@ fn the_configuration_page_contains_every_setting() {
                 "" => "Global settings".to_owned(),
                 path => format!("`[{path}]`"),
             };
-            let heads = "| setting | value | default | environment variable | meaning |\n|---|---|---|---|---|";
+            let heads = "setting | value | default | meaning\n---|---|---|---";
             let _ = write!(text, "\n### {title}\n\n{}\n\n{heads}\n", field.section.doc);
         }
         text.push_str(&row(&field));
@@ -81,8 +81,13 @@ fn row(field: &FieldInfo) -> String {
         Fallback::Default(value) => format!("`{value}`"),
         Fallback::Unset(meaning) => (*meaning).to_owned(),
     };
-    let variable = variable.as_ref().map_or_else(String::new, |name| format!("`{name}`"));
-    format!("| `{name}` | {expects} | {default} | {variable} | {doc} |\n")
+    let variable = variable.as_ref().map_or_else(String::new, |name| format!(" (`${name}`)"));
+    // The table of thresholds for scaling up has explained the metrics.
+    let doc = doc
+        .split_once(':')
+        .filter(|_| field.section.name == "scale_down")
+        .map_or(doc.clone(), |(rule, _)| format!("{rule}."));
+    format!("`{name}`{variable} | {expects} | {default} | {doc}\n")
 }
 
 #[test]
@@ -101,12 +106,15 @@ fn the_tags_page_contains_every_tag() {
 
 #[test]
 fn the_commands_page_contains_the_help() {
-    let help = command_line().term_width(100).render_long_help();
+    let help = command_line().term_width(100).render_long_help().to_string();
+    // The guide has the examples.
+    let (commands, rest) = help.split_once("Examples:").unwrap();
+    let help = format!("{commands}{}", &rest[rest.find("Exit codes:").unwrap()..]);
     assert_generated("docs/commands.md", &[("help", &format!("```text\n{help}```"))]);
 }
 
 #[test]
-fn the_example_configuration_has_the_default_values_and_a_target() {
+fn the_example_configuration_has_the_default_values_a_target_and_the_forecast() {
     let example = parse_str(&example_file(), "config.toml").unwrap();
     let minimal = "[clusters.web]\ntag='web'\nbase_droplet='web-base'\nsnapshot='web-snapshot'\nclone_prefix='web'\n\
                    load_balancer='web-lb'\n";
@@ -114,6 +122,7 @@ fn the_example_configuration_has_the_default_values_and_a_target() {
     assert_eq!(example.cluster().spec, minimal.cluster().spec);
     let policy = Policy {
         targets: [(Metric::Cpu, 60.0)].into(),
+        forecast: ForecastMode::Full,
         scale_up: Thresholds::new(),
         scale_down: Thresholds::new(),
         ..(*minimal.cluster().policy).clone()
