@@ -90,14 +90,14 @@ pub fn read_cluster(
     let auto = input.read(&CLUSTER, flag("auto").default(false), "Start the terminal interface with autoscaling on.");
     let logs = input.read(
         &CLUSTER,
-        log_source("logs").optional("the whole journal").lenient(),
+        log_source("logs").optional("the whole systemd journal").lenient(),
         "The logs that `dropscale logs` and the terminal interface show. docs/ssh.md explains it.",
     );
     let logs = logs.unwrap_or_default();
     let records = input.read(
         &CLUSTER,
         flag("record").default(false),
-        "Log in to the droplets to record their programs, and the last log lines of clones that fail. docs/recording.md explains it.",
+        "Log in to the droplets to record their programs, and the final logs of clones that fail. docs/recording.md explains it.",
     );
     let mut policy = read_policy(input, resolve);
     let (clone, hooks) = read_clone(input, resolve);

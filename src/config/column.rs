@@ -88,7 +88,7 @@ impl Column {
         match self {
             Self::Name => "name",
             Self::Status => "status and health",
-            Self::Role => "base, clone or guest",
+            Self::Role => "base, clone or guest (unmanaged)",
             Self::Metric(metric) => metric.title(),
             Self::Age => "age",
             Self::Price => "monthly price",

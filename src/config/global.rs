@@ -92,7 +92,7 @@ pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> (Config, Vec<Subscri
             flag("mouse").default(false).flag("--mouse", flags.mouse.then_some(true)).lenient(),
             "Use the mouse in the terminal interface, as with `--mouse`. Hold Shift to select text.",
         ),
-        live: input.read(&TOP, flag("live").default(false).lenient(), "Read live values over SSH as soon as the terminal interface opens."),
+        live: input.read(&TOP, flag("live").default(false).lenient(), "Read live metrics over SSH as soon as the terminal interface opens."),
 charts: input.read(&TOP, one_of("charts", &["braille", "blocks"]).default("braille").lenient(), "The characters of live charts and panels. Use `blocks` if your font lacks braille."),
 ssh: read_ssh(input),
         journal: input.read(
@@ -130,7 +130,7 @@ fn read_subscriptions(input: &mut Input<'_>) -> Vec<Subscription> {
                 "webhook".to_owned(),
                 "https://example.com/alerts".into(),
             )]))])),
-            "The receivers of notifications from `dropscale auto --watch`, each with its `events`. docs/production.md explains it.",
+            "The receivers of notifications from `dropscale auto --watch`, each with its `events`. docs/service.md explains it.",
         )
 }
 

@@ -40,7 +40,7 @@ pub fn read_hooks(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> (
     let drain = input.read(
         &CLONE,
         hook("drain").example(vec!["/usr/local/bin/drain-worker"]),
-        "Without a load balancer: stops a droplet from taking jobs, and succeeds once it is idle. docs/workers.md explains it.",
+        "Without a load balancer: stops a droplet from taking jobs, and succeeds once it is idle. docs/hooks.md explains it.",
     );
     let drain_timeout = input.read(
         &CLONE,
@@ -73,7 +73,7 @@ fn split(command: Option<HookCommand>) -> (Vec<String>, Option<String>) {
 
 /// A program on this machine, or a line for the droplet. Its arguments are never shown, since they may contain a secret.
 fn hook(name: &'static str) -> Field<Option<HookCommand>> {
-    let expects = r#"a program, a list of a program and its arguments, or { ssh = "COMMAND" }"#;
+    let expects = r#"a command, a list of a command and its arguments, or { ssh = "COMMAND" }"#;
     let field = Field::new(name, expects, |value| {
         let Some(command) = parse_hook(value) else {
             if value.as_array().is_some_and(|words| !words.is_empty()) {

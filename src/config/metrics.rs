@@ -33,7 +33,7 @@ pub struct ConfiguredMetric {
 pub fn read_metrics(input: &mut Input<'_>, resolve: &dyn Fn(&str) -> PathBuf) -> Vec<ConfiguredMetric> {
     let backlog = toml::toml! { backlog = { command = ["/usr/local/bin/count-jobs"], per_droplet = 8 } };
     let field = Field::new("metrics", "a table for each metric", take_tables).unset("none").example(backlog);
-    let doc = "Your own metrics as targets, from a command or a Prometheus query. docs/own-metrics.md explains them.";
+    let doc = "Custom metrics as targets, from a command or a Prometheus query. docs/own-metrics.md explains them.";
     let mut metrics = Vec::new();
     for (name, table) in input.read(&CLUSTER, field, doc) {
         match parse_metric(&name, &table, resolve) {
@@ -102,8 +102,8 @@ fn parse_access(table: &Table, resolve: &dyn Fn(&str) -> PathBuf) -> Result<Serv
 fn parse_origin(table: &Table, resolve: &dyn Fn(&str) -> PathBuf) -> Result<MetricOrigin, String> {
     match SOURCE_KEYS.map(|key| table.get(key)) {
         [Some(command), None, None, None] => {
-            let mut words = parse_program(command)
-                .ok_or("needs a program, or a list of a program and its arguments, as command")?;
+            let mut words =
+                parse_program(command).ok_or("needs `command`: a path, or a list of a command and its arguments")?;
             locate_program(&mut words, resolve);
             Ok(MetricOrigin::Command(words))
         }

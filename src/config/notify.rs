@@ -141,7 +141,7 @@ fn parse_entry(value: &mut Value) -> Result<Subscription, String> {
 }
 
 fn parse_command(value: &Value) -> Result<Vec<String>, String> {
-    parse_program(value).ok_or_else(|| ". `command` must be a program, or a list of a program and its arguments".into())
+    parse_program(value).ok_or_else(|| ". `command` must be a path, or a list of a command and its arguments".into())
 }
 
 fn parse_events(table: &Table) -> Result<Vec<AlertEvent>, String> {
@@ -186,7 +186,7 @@ mod tests {
             ("webhook = 'https://a.b/secret'\ncommand = 'x'", "exactly one of"),
             ("webhok = 'https://a.b/secret'", "did you mean \"webhook\"?"),
             ("webhook = 'https://a.b/secret'\nevents = ['at_maximun']", "did you mean \"at_maximum\"?"),
-            ("command = []", "must be a program"),
+            ("command = []", "must be a path"),
         ] {
             let errors = parse_str(&format!("{CLUSTER}[[notify]]\n{entry}\n"), "config.toml").unwrap_err().to_string();
             assert!(errors.contains(message) && !errors.contains("secret"), "{errors}");

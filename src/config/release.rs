@@ -4,8 +4,11 @@ use super::field::{Section, count, flag, number_or_off, percent_or_off};
 use super::input::Input;
 use crate::model::policy::ReleasePolicy;
 
-static RELEASE: Section =
-    Section { name: "release", in_cluster: true, doc: "How `dropscale deploy` works. docs/releasing.md explains it." };
+static RELEASE: Section = Section {
+    name: "release",
+    in_cluster: true,
+    doc: "How `dropscale deploy` works. docs/release-rules.md explains it.",
+};
 
 pub fn read_release(input: &mut Input<'_>) -> ReleasePolicy {
     let retires_base = input.read(

@@ -294,7 +294,7 @@ impl EventLoop {
         if let Some(request) = request.filter(|_| self.live.is_none()) {
             let feed = LiveFeed::start(request, &self.options.borrow(), self.state.clone());
             self.live = feed
-                .inspect_err(|error| self.app.toast(Level::Error, format!("Cannot read live values: {error}")))
+                .inspect_err(|error| self.app.toast(Level::Error, format!("Cannot read live metrics: {error}")))
                 .ok();
         }
     }

@@ -70,7 +70,7 @@ fn add_recording(text: &mut String, replay: &Playback, [start, end]: [Timestamp;
     for words in replay.last_words.iter().filter(|words| (start.as_second()..=end.as_second()).contains(&words.at)) {
         let _ = writeln!(
             text,
-            "\n## Last lines of {}\n\n{}. They may contain secrets.\n",
+            "\n## Final logs of {}\n\n{}. They may contain secrets.\n",
             escape(&words.name),
             escape(&words.summary())
         );

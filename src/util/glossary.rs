@@ -11,10 +11,10 @@ pub const TERMS: [(&str, &str); 12] = [
     ("clone", "a droplet that dropscale created from the snapshot, or that you gave it with `adopt`"),
     ("cooldown", "the time after an operation in which autoscaling starts no other one"),
     ("drain", "let open connections finish before a droplet is removed"),
-    ("guest", "any other droplet with the cluster's tag; it is counted but never changed"),
     ("lock", "a tag on the base droplet that allows only one operation at a time"),
     ("serving", "active, behind the load balancer, and not failing the health check"),
     ("threshold", "the value of a metric at which dropscale scales up or down"),
+    ("unmanaged", "any other droplet with the cluster's tag (role `guest`); it is counted but never changed"),
     ("vote", "what one metric recommends; one vote is enough to scale up, scaling down needs all"),
 ];
 

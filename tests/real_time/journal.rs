@@ -104,7 +104,7 @@ fn history_merges_journal_and_cloud_and_works_without_the_cloud() {
     assert_eq!(desk.ask(&["up", "--yes"]).0, 0);
     fs::write(desk.journal(), fs::read_to_string(desk.journal()).unwrap() + "{\"journal\":1,\"at\"").unwrap();
     let (code, out, err) = desk.ask(&["history"]);
-    assert!(code == 0 && err.contains("skipping 1 damaged line of the journal"), "{err}");
+    assert!(code == 0 && err.contains("skipping 1 damaged line of the history file"), "{err}");
     let all = lines(&out);
     assert!(all.iter().any(|l| l["source"] == "journal") && all.iter().any(|l| l["action"]["kind"] == "create"));
     let times: Vec<jiff::Timestamp> = all.iter().map(|l| l["at"].as_str().unwrap().parse().unwrap()).collect();
@@ -112,7 +112,7 @@ fn history_merges_journal_and_cloud_and_works_without_the_cloud() {
     let (_, out, _) = desk.ask(&["history", "--since", "24h", "--limit", "2"]);
     assert_eq!(lines(&out).len(), 2);
     let (code, out, err) = desk.run("http://127.0.0.1:9", &["history", "--output", "text"]);
-    assert!(code == 0 && err.contains("showing only the journal"), "{err}");
+    assert!(code == 0 && err.contains("showing only the history file"), "{err}");
     let rows: Vec<&str> = out.lines().skip(1).collect();
     assert_eq!(rows.len(), 1, "one row per operation: {out}");
     for part in ["up", "web002", "done after ", "requested by hand", "ann@"] {
@@ -160,7 +160,7 @@ fn a_journal_that_cannot_be_written_is_only_a_warning() {
     let desk = Desk::new(Api::new(1, 0.25));
     fs::write(desk.state(), "").unwrap();
     let (code, _, err) = desk.ask(&["up", "--yes"]);
-    assert_eq!((code, err.matches("warning: cannot write the journal").count()), (0, 1), "{err}");
+    assert_eq!((code, err.matches("warning: cannot write the history file").count()), (0, 1), "{err}");
 }
 
 #[test]

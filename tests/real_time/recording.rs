@@ -98,7 +98,7 @@ fn an_alert_names_the_program() {
     let (sender, alert) = mpsc::channel();
     thread::spawn(move || sender.send(fs::read_to_string(alerts).unwrap()));
     let alert = alert.recv_timeout(Duration::from_secs(60)).unwrap();
-    assert!(alert.contains("web002 fails") && alert.contains("Odd: web002: convert 95% CPU"), "{alert}");
+    assert!(alert.contains("web002 fails") && alert.contains("Anomalies: web002: convert 95% CPU"), "{alert}");
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn a_hanging_login_and_endless_output_do_not_prevent_a_removal_and_a_healthy_clo
     remove_as_failed(&fleet, "web001");
     remove_as_failed(&fleet, "web002");
     let [hanging, endless] = &final_logs(&fleet)[..] else { panic!("{:?}", final_logs(&fleet)) };
-    assert_eq!(hanging["text"], "The last log lines of web001 cannot be read: no answer within 8s");
+    assert_eq!(hanging["text"], "The final logs of web001 cannot be read: no answer within 8s");
     assert_eq!(endless["log"].as_array().unwrap().len(), 100);
 }
 
@@ -217,7 +217,7 @@ fn keep_logs_says_why_nothing_was_kept() {
     fleet.api.world.with(|world| world.add_snapshot("next", Flaw::None));
     fleet.write(&format!("{LATER}/app.log"), "ERROR no database\n");
     let (_, _, err) = fleet.run(&["deploy", "next", "--yes", "--keep-logs"]);
-    assert!(err.contains("cannot be kept: the journal is off\n  ERROR no database"), "{err}");
+    assert!(err.contains("cannot be kept: `journal = false` turns the recording off\n  ERROR no database"), "{err}");
 
     // While the command is frozen, the service rejects the version.
     assert_eq!(fleet.run(&["pause", "10m"]).0, 0);

@@ -67,7 +67,7 @@ async fn a_retired_base_droplet_returns_only_with_a_fresh_snapshot_or_by_hand() 
     bench.deploy("bad --fresh").await.fails();
     assert_eq!((bench.versions(), is_attached().await), (vec!["b".to_owned(); 3], false));
     bench.run(Change::Attach(bench.look().await.base.unwrap())).await;
-    bench.reports("Error: web-base still serves bad, which was taken back").await;
+    bench.reports("Error: web-base still serves bad, which was rolled back").await;
     assert_eq!(extremes.0.load(Ordering::Relaxed), 2);
 }
 

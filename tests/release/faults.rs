@@ -1,4 +1,4 @@
-//! Releases of a new version: one that works, broken ones, taken back, and killed at each change.
+//! Releases of a new version: one that works, broken ones, rolled back, and killed at each change.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -112,7 +112,7 @@ async fn a_release_can_be_taken_back_long_after_it() {
     let undo = Deployment::undo(&look(&bench).await.unwrap()).unwrap();
     bench.run(Change::Deploy(undo)).await;
     bench.serve().await;
-    check(&bench, &look(&bench).await.unwrap(), ReleaseState::Rejected, old, "taken back");
+    check(&bench, &look(&bench).await.unwrap(), ReleaseState::Rejected, old, "rolled back");
 }
 
 #[tokio::test(start_paused = true)]

@@ -23,7 +23,7 @@ fn real_cluster(clones: u32, min: usize) -> Bench {
     bench
 }
 
-/// Returns for how many seconds the new version is behind the load balancer after it was taken back.
+/// Returns for how many seconds the new version is behind the load balancer after it was rolled back.
 fn exposure(bench: &Bench) -> impl Fn() -> i64 + use<> {
     let (times, image) = (Arc::new(Mutex::new(Vec::new())), bench.image("new"));
     let seen = Arc::clone(&times);

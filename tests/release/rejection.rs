@@ -25,7 +25,7 @@ async fn a_base_droplet_with_a_rolled_back_version_is_a_problem_until_it_is_reti
     bench.deploy("a --fresh").await.succeeds();
     bench.deploy("--undo").await.succeeds();
     let problem =
-        "Error: web-base still serves a, which was taken back: let a clone take its place with `dropscale deploy";
+        "Error: web-base still serves a, which was rolled back: let a clone take its place with `dropscale deploy";
     bench.reports(&format!("{problem} web-snapshot --retire-base`")).await;
     // Other releases do not hide it.
     bench.start("built").await;
@@ -103,7 +103,7 @@ async fn a_failed_renewal_rejects_no_version() {
     bench.run(Change::Replace).await;
     bench.by_hand("web002", |world, id| world.set_unhealthy(id, true));
     let said = bench.deploy("web-snapshot --renew").await.fails().said;
-    assert!(!said.to_lowercase().contains("reject") && !said.contains("taken back"), "{said}");
+    assert!(!said.to_lowercase().contains("reject") && !said.contains("rolled back"), "{said}");
     for version in ["a", "b"] {
         bench.deploy(version).await.succeeds();
         assert!(!bench.warnings_of(OLD).await.contains("snapshot was"), "after {version}");

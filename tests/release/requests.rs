@@ -76,7 +76,7 @@ async fn a_blocked_release_is_shown_and_given_up_and_scaling_goes_on() {
     assert_eq!(started.elapsed().as_secs() / 60, 10);
     bench.world.with(World::clear_injection);
     bench.delete_snapshot("a");
-    bench.reports("no longer exists): to go back, run `dropscale deploy --undo`").await;
+    bench.reports("no longer exists): to roll back, run `dropscale deploy --undo`").await;
     bench.configure().min = 3;
     bench.serve_for(MINUTE / 2).await;
     assert_eq!(bench.versions(), [OLD; 2]);

@@ -122,7 +122,7 @@ async fn health_or_error_counts_that_cannot_be_read_block_the_release_until_it_i
         if status != 403 {
             bench.serve_for(MINUTE * 70).await;
             bench.reports("Error: the release is blocked (cannot read metrics of the load balancer").await;
-            bench.reports("are billed meanwhile. To go back, run `dropscale deploy --undo`").await;
+            bench.reports("are billed meanwhile. To roll back, run `dropscale deploy --undo`").await;
         }
         assert_eq!(bench.versions(), [OLD, OLD, "a"]);
         bench.deploy("--undo").await.succeeds();

@@ -161,7 +161,7 @@ async fn lasting_errors_and_full_disks_are_problems_until_they_end() {
     sleep(MINUTE * 5).await;
     assert_eq!(
         problems(),
-        "50.0% of all responses are server errors after the release of a: to go back, run `dropscale deploy --undo`\n\
+        "50.0% of all responses are server errors after the release of a: to roll back, run `dropscale deploy --undo`\n\
          the disk of web-base is 95% full: free some space with `dropscale ssh web-base`\n"
     );
     sleep(MINUTE * 60).await;

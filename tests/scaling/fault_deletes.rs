@@ -1,4 +1,4 @@
-//! Faults 1 to 12 of `scale.go`: wrong deletions, orphans and wrong scaling. `docs/scale-go.md` lists them all.
+//! Faults 1 to 12 of `scale.go`: wrong deletions, orphans and wrong scaling. `docs/contributing.md` lists them all.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};

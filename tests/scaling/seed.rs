@@ -1,4 +1,4 @@
-//! Other faults of `scale.go`. `docs/scale-go.md` lists them all.
+//! Other faults of `scale.go`. `docs/contributing.md` lists them all.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

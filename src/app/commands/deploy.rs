@@ -39,7 +39,7 @@ pub struct DeployArgs {
     /// Refuse a version whose responses cannot be checked
     #[arg(long)]
     pub strict: bool,
-    /// Go back to the previous version
+    /// Roll back to the previous version
     #[arg(long, conflicts_with_all = ["snapshot", "size"])]
     pub undo: bool,
     /// Do not ask for confirmation. Required without a terminal
@@ -48,7 +48,7 @@ pub struct DeployArgs {
     /// Replace the clones although the snapshot is in use, for new SSH keys or user data. Takes no new snapshot
     #[arg(long, conflicts_with = "undo")]
     pub(super) renew: bool,
-    /// Keep the last log lines of clones that fail, and print the errors among them. They may contain secrets
+    /// Keep the final logs of clones that fail, and print the errors among them. They may contain secrets
     #[arg(long)]
     pub(super) keep_logs: bool,
 }
@@ -195,7 +195,7 @@ impl DeployCommand<'_> {
             }
             None => None,
         };
-        let nothing = "there is no release to take back. `dropscale deploy NAME` releases any snapshot";
+        let nothing = "there is no release to roll back. `dropscale deploy NAME` releases any snapshot";
         let deployment = self.args.deployment(image.as_ref(), observation, self.session.spec())?;
         deployment.ok_or_else(|| Failure::new(Exit::Refused, nothing))
     }
@@ -211,7 +211,7 @@ impl DeployCommand<'_> {
         let may_ask = console.can_ask && !self.is_confirmed() && !session.dry_run && !session.config.read_only;
         let policy = session.policy().in_force(observation);
         let is_bad = deployment.leaves_rejected_base(observation, session.spec(), &policy);
-        let version = if is_bad { "the version that is taken back" } else { "another version" };
+        let version = if is_bad { "the version that is rolled back" } else { "another version" };
         let question = &format!("The base droplet would go on serving {version}. Let a clone take its place?");
         let retiring = deployment.with_retirement(observation, session.spec(), &policy);
         retiring.filter(|_| may_ask && console.confirm(question).is_ok()).unwrap_or(deployment)
@@ -277,7 +277,7 @@ impl DeployCommand<'_> {
         let rest = running.filter(|running| deployment.is_part_of(running)).map_or_else(
             || "the release has not started".to_owned(),
             |running| {
-                let back = if running.is_judged() { ". To go back, run `dropscale deploy --undo`" } else { "" };
+                let back = if running.is_judged() { ". To roll back, run `dropscale deploy --undo`" } else { "" };
                 let logs = if self.args.keep_logs { ". To keep logs, pass --keep-logs again" } else { "" };
                 format!("the release has not ended: {}{logs}{back}", running.continuation())
             },

@@ -75,7 +75,7 @@ impl DropletChoice {
         skipped.retain(|member| !self.contains(member));
         if !skipped.is_empty() {
             let names = short_list(&skipped, |member| escape(&member.droplet.name));
-            console.note(&format!("Skipping {names}: guests are only included if --on names them"));
+            console.note(&format!("Skipping {names}: unmanaged droplets are only included if --on names them"));
         }
         self
     }

@@ -46,7 +46,7 @@ pub struct HistoryArgs {
     /// Only show the latest entries
     #[arg(long, value_name = "NUMBER")]
     pub limit: Option<usize>,
-    /// Show each step of an operation, incidents, and the last log lines of failed clones
+    /// Show each step of an operation, incidents, and the final logs of failed clones
     #[arg(long)]
     pub details: bool,
     /// Continue with new steps that are recorded on this machine
@@ -96,12 +96,12 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let flags = global.flags.clone();
     let config = config::load_ignoring_hooks(&flags, environment).inspect_err(|errors| {
-        console.warn(&format!("showing only the journal, because the configuration is invalid: {errors}"));
+        console.warn(&format!("showing only the history file, because the configuration is invalid: {errors}"));
     });
     let cluster = config.as_ref().map(|config| config.cluster().spec.name.clone()).ok().or(flags.cluster);
-    let folder = environment
-        .state_folder()
-        .ok_or_else(|| Failure::new(Exit::Usage, "there is no folder for the journal: set HOME or XDG_STATE_HOME"))?;
+    let folder = environment.state_folder().ok_or_else(|| {
+        Failure::new(Exit::Usage, "there is no folder for the history file: set HOME or XDG_STATE_HOME")
+    })?;
     let is_wanted = |record: &Record| cluster.as_ref().is_none_or(|cluster| record.cluster == *cluster);
     let mut records = read_journal(&folder, console)?;
     records.extend(read_service_journal(&folder, config.as_ref().ok(), console));
@@ -109,9 +109,11 @@ pub async fn run(
     let mut tail = Tail::new(&folder);
     records.retain(is_wanted);
     let cloud = match &config {
-        Ok(config) => {
-            or_nothing(Box::pin(read_cloud(config, global, environment, console)).await, "only the journal", console)
-        }
+        Ok(config) => or_nothing(
+            Box::pin(read_cloud(config, global, environment, console)).await,
+            "only the history file",
+            console,
+        ),
         Err(_) => CloudHistory::default(),
     };
     let schedule = config.as_ref().map(|config| config.cluster().policy.schedule.clone()).unwrap_or_default();
@@ -189,7 +191,7 @@ fn last<T>(items: &[T], limit: Option<usize>) -> &[T] {
 fn read_journal(folder: &Path, console: Console) -> Result<Vec<Record>, Failure> {
     let journal = journal::read(folder).map_err(|error| cannot_read(folder, &error))?;
     if journal.damaged > 0 {
-        console.warn(&format!("skipping {} of the journal", plural(journal.damaged, "damaged line")));
+        console.warn(&format!("skipping {} of the history file", plural(journal.damaged, "damaged line")));
     }
     Ok(journal.records)
 }
@@ -215,7 +217,7 @@ fn read_service_journal(folder: &Path, config: Option<&Config>, console: Console
 }
 
 fn cannot_read(folder: &Path, error: &io::Error) -> Failure {
-    let text = format!("cannot read the journal in {}: {error}. Check who owns it", folder.display());
+    let text = format!("cannot read the history file in {}: {error}. Check who owns it", folder.display());
     Failure::new(Exit::Failed, text)
 }
 

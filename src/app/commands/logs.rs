@@ -34,7 +34,7 @@ pub struct LogsArgs {
     /// Names or IDs of droplets, or "unhealthy", separated by commas [default: all]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub on: Vec<String>,
-    /// Read this unit of the journal. Can be repeated [default: the setting logs]
+    /// Read this unit of the systemd journal. Can be repeated [default: the setting logs]
     #[arg(short, long, group = "source", value_delimiter = ',')]
     pub unit: Vec<String>,
     /// Read this file. Can be repeated, and contain *
@@ -125,8 +125,9 @@ impl LogPrinter {
     fn print(&mut self, batch: &LogBatch) -> Result<(), Failure> {
         if std::mem::replace(&mut self.left_out, batch.left_out) == 0 && batch.left_out > 0 {
             let all = MAX_DROPLETS + batch.left_out;
-            self.console
-                .warn(&format!("reading {MAX_DROPLETS} of {all} droplets, the sickest first. Choose others with --on"));
+            self.console.warn(&format!(
+                "reading {MAX_DROPLETS} of {all} droplets, the least healthy first. Choose others with --on"
+            ));
         }
         self.is_empty &= batch.lines.is_empty();
         batch.lines.iter().try_for_each(|line| self.print_line(line))?;

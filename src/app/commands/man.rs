@@ -15,7 +15,7 @@ const ABOUT: &str = "dropscale adds droplets behind a load balancer when they ar
 const VARIABLES: [(&str, &str); 4] = [
     ("DIGITALOCEAN_ACCESS_TOKEN, DIGITALOCEAN_TOKEN, API_TOKEN", "The API token. The options above take precedence."),
     ("DIGITALOCEAN_CONTEXT", "The doctl context whose token is used if there is no other."),
-    ("XDG_CONFIG_HOME, XDG_STATE_HOME", "The folders of the configuration and the journal."),
+    ("XDG_CONFIG_HOME, XDG_STATE_HOME", "The folders of the configuration and the history file."),
     ("NO_COLOR", "Turns colours off."),
 ];
 

@@ -214,7 +214,7 @@ fn deploy(args: &DeployArgs, context: &Context, seen: &Observation) -> Parsed<Ch
     }
     let deployment = args.deployment(image, seen, &context.cluster.spec);
     let deployment = deployment.map_err(|refusal| context.sentence(&refusal.to_string()))?;
-    Ok(Change::Deploy(deployment.ok_or("There is no release to take back")?))
+    Ok(Change::Deploy(deployment.ok_or("There is no release to roll back")?))
 }
 
 fn limits(args: &LimitsArgs, context: &Context, seen: &Observation) -> Parsed<Option<TemporaryLimits>> {

@@ -28,7 +28,7 @@ pub struct RebootArgs {
     /// Cut the power, for a droplet that ignores a reboot. Data that is not on disk yet is lost
     #[arg(long)]
     power_cycle: bool,
-    /// Reboot a worker although it may have jobs. --yes does not confirm that
+    /// Reboot a queue worker although it may have jobs. --yes does not confirm that
     #[arg(long)]
     interrupt_jobs: bool,
 }
@@ -41,7 +41,7 @@ impl RebootArgs {
     fn confirm_interruption(&self, change: &Change, session: &Session, console: Console) -> Result<(), Failure> {
         match change.question_about_jobs(session.spec()).filter(|_| !self.interrupt_jobs) {
             Some(_) if self.yes => {
-                let text = "the worker may have jobs. Pass --interrupt-jobs to reboot it all the same";
+                let text = "the queue worker may have jobs. Pass --interrupt-jobs to reboot it all the same";
                 Err(Failure::new(Exit::Refused, text))
             }
             Some(question) => console.confirm(question),

@@ -128,7 +128,7 @@ async fn rehearse(
     let Some(id) = added.droplet() else { return Err(Failure::new(exit_code(&added), outcome(&added))) };
     let meter = meter.filter(|_| exit_code(&added) == Exit::Done);
     if let Some(meter) = meter {
-        console.progress("Measuring how late reads are");
+        console.progress("Measuring how stale reads can be");
         unless_interrupted(operator, meter.measure_tag(&session.client, id)).await;
         LagMeter::clean_up(&session.client).await;
     }

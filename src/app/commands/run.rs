@@ -31,7 +31,7 @@ use crate::util::text::escape;
 
 #[derive(Debug, Clone, Args)]
 pub struct RunArgs {
-    /// Names or IDs of droplets, or "unhealthy", separated by commas [default: all but guests]
+    /// Names or IDs of droplets, or "unhealthy", separated by commas [default: all but unmanaged droplets]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub on: Vec<String>,
     /// How long to wait for the command on each droplet

@@ -13,7 +13,7 @@ use crate::util::text::escape;
 
 #[derive(Debug, Clone, Args)]
 pub struct SshArgs {
-    /// Name or ID of any droplet of the account [default: the sickest of the cluster]
+    /// Name or ID of any droplet of the account [default: the least healthy of the cluster]
     #[arg(value_name = "NAME|ID")]
     pub name: Option<String>,
 }
@@ -43,7 +43,7 @@ async fn choose_least_healthy(subject: Subject<'_>, console: Console) -> Result<
     let member = member.ok_or_else(|| Failure::new(Exit::Failed, "no droplet is running. See `dropscale status`"))?;
     let name = escape(&member.droplet.name);
     console.note(&match outliers.symptom(member) {
-        Some(symptom) => format!("Connecting to {name}, the sickest droplet: {symptom}"),
+        Some(symptom) => format!("Connecting to {name}, the least healthy droplet: {symptom}"),
         None => format!("Connecting to {name}, since no running droplet stands out"),
     });
     Ok(member.droplet.clone())

@@ -78,7 +78,7 @@ async fn watch(
     console: Console,
 ) -> Result<Exit, Failure> {
     if observation.count() > MAX_STREAMS {
-        console.warn(&format!("reading {MAX_STREAMS} of {} droplets, the sickest first", observation.count()));
+        console.warn(&format!("reading {MAX_STREAMS} of {} droplets, the least healthy first", observation.count()));
         observation = subject.observe_symptoms().await?;
     }
     let outliers = Outliers::of(&observation, subject.policy().stale_after);

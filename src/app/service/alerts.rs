@@ -263,7 +263,7 @@ fn current(cluster: &ClusterState) -> BTreeMap<AlertKey, String> {
                 add(
                     AlertEvent::ReleaseRejected,
                     number,
-                    format!("{other} was taken back, and {in_use} is in use again{why}"),
+                    format!("{other} was rolled back, and {in_use} is in use again{why}"),
                 );
             }
         }

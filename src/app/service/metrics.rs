@@ -97,7 +97,7 @@ const CURRENT: [Family<ClusterState>; 18] = [
     family("dropscale_server_error_ratio", "Responses with a status of 5xx, from 0 to 1.", |c| {
         mean(c, Metric::Errors, 0.01)
     }),
-    family("dropscale_own_metric", "Each of your own metrics. A total is divided by the serving droplets.", |c| {
+    family("dropscale_own_metric", "Each custom metric. A total is divided by the serving droplets.", |c| {
         let readings = c.observation.iter().flat_map(|seen| &seen.cluster_readings);
         let own = readings.filter(|(metric, _)| metric.own_kind().is_some());
         own.map(|(metric, reading)| (vec![("metric", metric.key().to_owned())], reading.value)).collect()

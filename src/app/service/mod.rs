@@ -151,8 +151,11 @@ async fn send_notifications(
             }
             let odd = cluster.anomalies.as_ref().map(|odd| odd.borrow().clone()).unwrap_or_default();
             if !odd.is_empty() && matches!(notification.event, AlertEvent::ServerErrors | AlertEvent::DropletFailing) {
-                notification.text =
-                    format!("{}. Odd: {}", notification.text, crate::model::cluster::short_list(&odd, String::clone));
+                notification.text = format!(
+                    "{}. Anomalies: {}",
+                    notification.text,
+                    crate::model::cluster::short_list(&odd, String::clone)
+                );
             }
             notifier.send(&notification);
         }

@@ -43,7 +43,7 @@ pub(crate) async fn check_by_login(
     let (lines, mut failures) = future::join(survey(ssh, base), try_keys(ssh, base, hooks)).await;
     let mut found = describe_survey(lines.as_deref(), base);
     if remote_hooks(hooks).next().is_some() && has_old_dispatcher(ssh, base, lines.as_deref()).await {
-        let risk = "Hooks run, but a worker can be deleted with its job: if `clone.prepare` outlasts its timeout, or if `printenv` \
+        let risk = "Hooks run, but a queue worker can be deleted with its job: if `clone.prepare` outlasts its timeout, or if `printenv` \
                     fails there. Hooks also do not wait for cloud-init.";
         let solution =
             "Install assets/dispatch.sh on all droplets again as in docs/hooks.md, and run `dropscale deploy`";

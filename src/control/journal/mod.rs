@@ -63,7 +63,7 @@ impl Journal {
             return Ok(BTreeSet::new());
         }
         let journal = self.clone();
-        unless_hanging("the journal".to_owned(), FILE_LIMIT, move || journal.clones_of_first_release()).await
+        unless_hanging("the history file".to_owned(), FILE_LIMIT, move || journal.clones_of_first_release()).await
     }
 
     /// Records that a clone of version `2f7c62e` was adopted.

@@ -90,7 +90,7 @@ fn set_error(error: &Mutex<WriteError>, path: &Path, reason: &impl std::fmt::Dis
     if matches!(*error, WriteError::None) {
         let path = path.display();
         *error = WriteError::New(format!(
-            "cannot write the journal {path}: {reason}. Scaling continues without it. To turn it off, set `journal = false`"
+            "cannot write the history file {path}: {reason}. Scaling continues without it. To turn it off, set `journal = false`"
         ));
     }
 }
@@ -140,7 +140,10 @@ mod tests {
         let writer = JournalWriter::new(Path::new("/state"), Author::default());
         set_error(&writer.error, &writer.path, &"the disk is too slow");
         let text = writer.take_error().unwrap();
-        assert!(text.starts_with("cannot write the journal /state/journal.jsonl: the disk is too slow. "), "{text}");
+        assert!(
+            text.starts_with("cannot write the history file /state/journal.jsonl: the disk is too slow. "),
+            "{text}"
+        );
         assert!(!text.contains("writable"), "{text}");
     }
 
@@ -152,7 +155,7 @@ mod tests {
         let writer = JournalWriter::new(&home.path().join("file/dropscale"), Author::default());
         writer.write(record(0));
         writer.flush();
-        assert!(writer.take_error().is_some_and(|text| text.contains("cannot write the journal")));
+        assert!(writer.take_error().is_some_and(|text| text.contains("cannot write the history file")));
         writer.write(record(1));
         writer.flush();
         assert_eq!(writer.take_error(), None);

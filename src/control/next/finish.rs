@@ -18,7 +18,7 @@ pub(super) fn recovery(observation: &Observation, decision: Option<&Arc<Decision
 
 /// Like [`recovery`], before another operation that a person has asked for.
 pub(super) fn recover_first(observation: &Observation) -> Option<Next> {
-    let announcement = Some("Finishing an earlier operation first".to_owned());
+    let announcement = Some("Resuming an earlier operation first".to_owned());
     Some(Next::Do(NextOperation { announcement, ..recovery(observation, None)?.into() }))
 }
 

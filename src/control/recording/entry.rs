@@ -200,8 +200,8 @@ impl LastWords {
     /// Says what was kept. It quotes no line, since those can contain secrets.
     pub fn summary(&self) -> String {
         match &self.problem {
-            Some(why) if self.log.is_empty() => format!("The last log lines of {} cannot be read: {why}", self.name),
-            _ => format!("The last log lines of {} were kept", self.name),
+            Some(why) if self.log.is_empty() => format!("The final logs of {} cannot be read: {why}", self.name),
+            _ => format!("The final logs of {} were kept", self.name),
         }
     }
 

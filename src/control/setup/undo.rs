@@ -24,7 +24,7 @@ pub enum UndoError {
     Refused(#[from] Refusal),
     #[error("an operation is unfinished. Finish it first with `dropscale doctor --fix`")]
     Unfinished,
-    #[error("a release is running. Wait for its end, or take it back with `dropscale deploy --undo`")]
+    #[error("a release is running. Wait for its end, or roll it back with `dropscale deploy --undo`")]
     Releasing,
     #[error(
         "{host} was last seen autoscaling this cluster {} ago, and may still do so. Stop dropscale there, and any timer that starts \

@@ -48,7 +48,7 @@ pub(super) struct Inbox {
     pub inspected: Option<DropletId>,
     /// A confirmed operation that waits for another one.
     pub queued: Option<Operation>,
-    /// Whether a person has started or taken back a release here. Then it continues without autoscaling, too.
+    /// Whether a person has started or rolled back a release here. Then it continues without autoscaling, too.
     pub has_requested_release: bool,
 }
 

@@ -113,7 +113,7 @@ impl CloudError {
             CloudErrorKind::RateLimited { retry_after: Some(wait) } => {
                 return format!("Try again in {}s", seconds_left(*wait));
             }
-            CloudErrorKind::MissingScope { .. } => "Create a token that has it (docs/setup.md lists all scopes)",
+            CloudErrorKind::MissingScope { .. } => "Create a token that has it (docs/setup.md lists the scopes)",
             CloudErrorKind::Temporary => "This usually passes within minutes",
             CloudErrorKind::RateLimited { retry_after: None } => "Wait a few minutes, or poll less often",
             CloudErrorKind::InvalidToken => {

@@ -96,7 +96,7 @@ pub trait Hooks: fmt::Debug + Send + Sync {
         CloneHooks::default()
     }
 
-    /// Keeps the last log lines of a clone that is about to be removed.
+    /// Keeps the final logs of a clone that is about to be removed.
     fn keep_final_logs(&self, _spec: &ClusterSpec, _clone: FailedClone) -> BoxFuture<'static, ()> {
         async {}.boxed()
     }

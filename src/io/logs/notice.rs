@@ -40,7 +40,7 @@ impl fmt::Display for LogNotice {
             Self::Connected => f.write_str("connected"),
             Self::Unreachable(error) => error.fmt(f),
             Self::JournalDenied => {
-                f.write_str("cannot read the system's journal. Add the SSH user to the group systemd-journal")
+                f.write_str("cannot read the systemd journal. Add the SSH user to the group systemd-journal")
             }
             Self::Message(text) => f.write_str(text),
             Self::Exited(0) => f.write_str("the log command has finished"),

@@ -26,7 +26,7 @@ pub enum FindingKind {
     /// Many responses are server errors.
     ServerErrors {
         percent: f64,
-        /// The version that was released within the last hour, if it can be taken back.
+        /// The version that was released within the last hour, if it can be rolled back.
         released: Option<String>,
     },
     /// The droplet's disk is nearly full.

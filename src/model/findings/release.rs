@@ -124,7 +124,7 @@ impl ReleaseFinding {
         match self {
             Self::Blocked(blockage) => format!("the release is blocked ({})", blockage.refusal),
             Self::BaseServesRejected { base, version, .. } => {
-                format!("{base} still serves {version}, which was taken back")
+                format!("{base} still serves {version}, which was rolled back")
             }
             Self::NotServed { version, .. } => format!("no droplet serves {version}, the version in use"),
             Self::ClonesFail { version, .. } => format!("new clones of {version} keep failing the health check"),

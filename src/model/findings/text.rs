@@ -81,7 +81,7 @@ impl FindingGroup<'_> {
             FindingKind::FirewallGap { name, .. } => {
                 format!("the firewall {name:?} does not protect clones that are leaving the load balancer")
             }
-            FindingKind::FutureMarker { at } => format!("ignoring a scaling marker dated in the future ({at})"),
+            FindingKind::FutureMarker { at } => format!("ignoring a cooldown tag dated in the future ({at})"),
             FindingKind::InvalidBackoff { until } => format!("ignoring a backoff that ends too late ({until})"),
             FindingKind::Paused { remaining } => {
                 format!("autoscaling is paused for another {}", format_time_left(*remaining))
@@ -275,7 +275,7 @@ impl FindingGroup<'_> {
             }
             FindingKind::NobodyScales { host, .. } => format!("check `dropscale auto --watch` on {host}"),
             FindingKind::ServerErrors { released: Some(_), .. } => {
-                "to go back, run `dropscale deploy --undo`".to_owned()
+                "to roll back, run `dropscale deploy --undo`".to_owned()
             }
             FindingKind::ServerErrors { .. } => "find the cause with `dropscale logs`".to_owned(),
             FindingKind::DiskFull { .. } => self.with_command("free some space"),

@@ -215,7 +215,7 @@ pub enum NotChanged {
 #[serde(rename_all = "snake_case")]
 #[expect(missing_docs, reason = "each text says what the variant means")]
 pub enum NotReleased {
-    #[error("a release is running. Wait for its end, or take it back with `dropscale deploy --undo`")]
+    #[error("a release is running. Wait for its end, or roll it back with `dropscale deploy --undo`")]
     Running,
     #[error("no release is running")]
     NotRunning,
@@ -223,7 +223,7 @@ pub enum NotReleased {
     Waiting,
     #[error("another machine has started a release")]
     Changed,
-    #[error("{version} is rejected and taken back: {why}")]
+    #[error("{version} is rejected and rolled back: {why}")]
     Rejected { version: String, why: String },
     #[error("the snapshot with the ID {id} no longer exists")]
     SnapshotDeleted { id: u64 },

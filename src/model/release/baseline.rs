@@ -32,7 +32,7 @@ struct UsualValue {
 
 /// The samples that a baseline is made of.
 struct EarlierSamples {
-    /// Without the times of versions that were taken back.
+    /// Without the times of versions that were rolled back.
     calm: Vec<Responses>,
     /// The last ones before the new version served.
     latest: Vec<Responses>,

@@ -74,7 +74,7 @@ impl Rollout<'_> {
     pub(super) fn blockage(&self, refusal: Refusal) -> Blockage {
         let again = deploy_command(self.target().image, self.observation);
         let run = |advice, command: String| (advice, Some(command));
-        let undo = || run("to go back, run", "dropscale deploy --undo".to_owned());
+        let undo = || run("to roll back, run", "dropscale deploy --undo".to_owned());
         let (advice, command) = match &refusal {
             Refusal::AtMaximum { .. }
                 if self.is_extra_enough(self.outdated().is_empty() && self.needs_lasting_clone()) =>
@@ -96,7 +96,7 @@ impl Rollout<'_> {
             Refusal::NotChanged { .. } => run("to let it serve, run", format!("{again} --retire-base=false")),
             Refusal::Incomplete { problem: Problem::MetricsUnread { .. } | Problem::CheckCannotRun { .. } } => {
                 if self.is_judged() {
-                    ("its new droplets stay and are billed meanwhile. To go back, run", undo().1)
+                    ("its new droplets stay and are billed meanwhile. To roll back, run", undo().1)
                 } else {
                     ("old and new droplets stay and are billed until their health can be read", None)
                 }

@@ -120,7 +120,7 @@ impl PastRelease {
     pub fn outcome(&self) -> &'static str {
         match self.result {
             _ if self.is_renewal && self.record.has_failed() => "renewal stopped",
-            _ if self.rejection.is_some() => "taken back",
+            _ if self.rejection.is_some() => "rolled back",
             result => result,
         }
     }
@@ -145,7 +145,7 @@ impl NextStep {
         let target = target.unwrap_or_default();
         match self {
             Self::Do(StepAction::Restore) => format!("Putting the tags of the release back on {base}"),
-            Self::Do(StepAction::Recover) => "Finishing an earlier operation".to_owned(),
+            Self::Do(StepAction::Recover) => "Resuming an earlier operation".to_owned(),
             Self::Do(StepAction::Add { replaced, leaving, .. }) => {
                 let place = if replaced == observation.base.as_slice() { "beside" } else { "to replace" };
                 let removal =

@@ -120,7 +120,7 @@ impl Deployment {
         Self::undo(observation).is_some_and(|undo| observation.rejection(undo.version().image).is_none())
     }
 
-    /// Continues the running release, unless its snapshot is gone. It asks for the new version, also if that is being taken back.
+    /// Continues the running release, unless its snapshot is gone. It asks for the new version, also if that is being rolled back.
     pub fn resume(observation: &Observation) -> Option<Self> {
         let started = observation.releasing?;
         let current = observation.release.as_ref().filter(|release| release.number >= started)?;

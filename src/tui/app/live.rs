@@ -45,9 +45,9 @@ impl App {
     pub(super) fn stop_live(&mut self) -> Vec<Effect> {
         self.stop_playing();
         let text = if self.shared.live.take().is_some() {
-            "Stopped reading live values"
+            "Stopped reading live metrics"
         } else {
-            "Live values are not being read"
+            "Live metrics are not being read"
         };
         if self.tab() == Tab::Live {
             self.go_home();

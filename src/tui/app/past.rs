@@ -32,7 +32,7 @@ impl App {
     pub(super) fn play(&mut self, second: i64, droplet: Option<DropletId>) {
         let context = self.context();
         let Some(live) = context.recorded.and_then(|past| Live::recorded(&past.live, second, context.cluster)) else {
-            return self.toast(Level::Info, "No live values were recorded then");
+            return self.toast(Level::Info, "No live metrics were recorded then");
         };
         let selected = droplet.or_else(|| self.selected_droplet());
         self.shared.is_paused = true;

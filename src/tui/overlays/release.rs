@@ -28,7 +28,7 @@ pub fn take_back(context: &Context) -> Vec<Effect> {
     }
     match context.cluster.observation.as_deref().and_then(Deployment::undo) {
         Some(undo) => choose_options(undo, context.cluster),
-        None => vec![Effect::Toast(Level::Info, "There is no release to take back".to_owned())],
+        None => vec![Effect::Toast(Level::Info, "There is no release to roll back".to_owned())],
     }
 }
 

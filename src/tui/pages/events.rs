@@ -255,7 +255,7 @@ impl View for EventsPage {
         let play = self.play(context).map(|_| (KeyAction::Page("live"), "replay"));
         let is_kept = self.log_scope(context).droplet.is_some_and(|id| context.kept_lines(id).is_some());
         let usual = [
-            (KeyAction::Logs, if is_kept { "last lines" } else { "logs" }),
+            (KeyAction::Logs, if is_kept { "final logs" } else { "logs" }),
             (KeyAction::Open, "details"),
             (KeyAction::Left, "earlier"),
             (KeyAction::ShorterRange, ""),

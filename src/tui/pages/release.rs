@@ -149,7 +149,7 @@ impl<'a> Comparison<'a> {
         let is_earlier = self.release.state == ReleaseState::Trial && words.at < self.record.at.as_second();
         let deleted = |at: Timestamp| format!("deleted at {}", clock(at, &self.context.options.zone));
         (!is_earlier).then(|| Evidence {
-            title: format!("Last log lines of {}", words.name),
+            title: format!("Final logs of {}", words.name),
             note: lane.gone_by.map(deleted).unwrap_or_default(),
             lines: last_lines(words, rows.into(), &self.context),
         })
@@ -264,7 +264,7 @@ impl View for ReleasePage {
     fn hints(&self, context: &Context) -> Vec<Hint> {
         let can_undo = context.cluster.observation.as_deref().and_then(Deployment::undo).is_some();
         let take_back =
-            (can_undo || context.cluster.awaited_snapshot().is_some()).then_some((KeyAction::TakeBack, "take back"));
+            (can_undo || context.cluster.awaited_snapshot().is_some()).then_some((KeyAction::TakeBack, "roll back"));
         [(KeyAction::NewRelease, "new release")].into_iter().chain(take_back).collect()
     }
 

@@ -36,7 +36,7 @@ pub enum TuiError {
     #[error("cannot use the terminal: {0}")]
     Terminal(#[source] io::Error),
     /// The worker has ended because of a bug.
-    #[error("internal error: the worker stopped{why}. Start dropscale again to finish a running operation")]
+    #[error("internal error: the control loop stopped{why}. Start dropscale again to finish a running operation")]
     WorkerStopped {
         /// The reason in brackets, if known.
         why: String,

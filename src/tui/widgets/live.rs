@@ -130,7 +130,7 @@ pub fn notices(context: &Context, droplet: Option<DropletId>, most: usize) -> Ve
         .iter()
         .filter_map(|(id, anomaly)| Some((context.member(*id)?, level(anomaly), anomaly.to_string())));
     let failed = running_members(context).filter_map(|member| match live.timeline.sample(&member.droplet) {
-        Err(Silence::Failed(error)) => Some((member, Level::Info, format!("no live values: {error}"))),
+        Err(Silence::Failed(error)) => Some((member, Level::Info, format!("no live metrics: {error}"))),
         _ => None,
     });
     let mut groups: BTreeMap<(Reverse<Level>, String), Vec<&str>> = BTreeMap::new();

@@ -84,7 +84,7 @@ pub fn describe_release(observation: &Observation) -> Option<String> {
     let release = observation.release.as_ref().filter(|_| observation.releasing.is_some())?;
     let verb = match (release.state == ReleaseState::Rejected, observation.renewal().is_some()) {
         (true, true) => "Stopping the renewal of",
-        (true, false) => "Going back to",
+        (true, false) => "Rolling back to",
         (false, true) => "Renewing",
         (false, false) => "Releasing",
     };

@@ -163,7 +163,7 @@ fn status_says_what_auto_does_next() {
     api.tag("web001", &idle.replace("draining", "finishing"));
     assert_eq!(next(), json!({ "state": "wait", "text": "Waiting for the jobs on web001" }));
     api.tag("web001", &idle);
-    assert_eq!(next(), json!({ "state": "do", "text": "Removing idle workers" }));
+    assert_eq!(next(), json!({ "state": "do", "text": "Removing idle queue workers" }));
     assert_eq!(run(home.path(), &api, "auto").1["recovery"]["msg"], "web001 was removed");
     assert_eq!(next(), json!({ "state": "done", "text": "Nothing to do" }));
 }
@@ -311,7 +311,7 @@ fn the_arguments_of_programs_are_never_printed() {
     for (text, expected) in [
         (configuration(&valid), "true (arguments hidden)"),
         (configuration(&valid).replace("false", "'lb'"), "clone.drain needs"),
-        (configuration("clone.check = ['true', 'hunter2', 6379]"), "clone.check must be a program"),
+        (configuration("clone.check = ['true', 'hunter2', 6379]"), "clone.check must be a path"),
         (configuration(&format!("metrics = [{{ command = {command} }}]")), "metrics must be a table"),
     ] {
         fs::write(home.path().join("config.toml"), text).unwrap();

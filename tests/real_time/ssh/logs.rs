@@ -58,7 +58,7 @@ fn a_journal_that_the_user_may_not_read_is_reported() {
     fleet.write_program("web001/journalctl", "exit 0");
     let (code, out, err) = fleet.run(&["logs", "--unit", "shop"]);
     assert!(code == 1 && out.ends_with("base   shop: started\n"), "{out}{err}");
-    assert_eq!(err, "web001: cannot read the system's journal. Add the SSH user to the group systemd-journal\n");
+    assert_eq!(err, "web001: cannot read the systemd journal. Add the SSH user to the group systemd-journal\n");
 }
 
 #[test]

@@ -131,7 +131,7 @@ fn a_shell_opens_on_the_sickest_droplet() {
     fleet.spawn(&["status", "--watch"]).expect("health check");
     assert_eq!(fleet.run(&["run", "--on", "unhealthy", "--", "echo hello"]).1, "web002: hello\n");
     let mut pty = fleet.in_terminal(&["ssh"]);
-    pty.expect("Connecting to web002, the sickest droplet: it fails its health check");
+    pty.expect("Connecting to web002, the least healthy droplet: it fails its health check");
     pty.keys("echo on $DROPLET; exit 9\n");
     pty.expect("on web002");
     assert_eq!(pty.wait_for_end(), 9);

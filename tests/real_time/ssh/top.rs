@@ -108,7 +108,7 @@ fn the_page_logs_in_when_it_is_opened_and_shares_that_with_the_logs() {
     assert_eq!(fleet.count_connections("base"), 0);
     pty.keys("p");
     pty.expect("live: 2 of 3");
-    pty.expect("web002  no live values: permission denied");
+    pty.expect("web002  no live metrics: permission denied");
     pty.keys("pT");
     pty.expect("hello");
     pty.expect("web002: permission denied");

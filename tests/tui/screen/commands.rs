@@ -62,7 +62,7 @@ fn wrong_arguments_are_explained_and_choose_nothing() {
         ("pause 99d", "invalid value '99d'"),
         ("deploy --renw", "a similar argument exists: '--renew'"),
         ("deploy --help", "--retire-base"),
-        ("rollback --extra", "There is no release to take back"),
+        ("rollback --extra", "There is no release to roll back"),
         ("up --yes", "The interface always asks first. Leave out --yes"),
         ("pause 2h -y", "The interface always asks first"),
         ("reboot web001 --interrupt-jobs", "Leave out --interrupt-jobs"),
@@ -90,7 +90,7 @@ fn the_names_of_commands_lead_to_their_pages() {
         ("top", "╭ CPU"),
         ("history", "╭ Events"),
         ("deploy", "Take a new snapshot of web-base"),
-        ("rollback", "There is no release to take back"),
+        ("rollback", "There is no release to roll back"),
         ("limits", "Other limits for a while"),
         ("scale up", "Scale up?"),
         ("scale 4", "has 4 droplets already"),
@@ -158,9 +158,9 @@ fn advice_names_what_works_here() {
         screen
     };
     let screen = advice(Fixture::new(3));
-    screen.expect("to go back, press `t`");
+    screen.expect("to roll back, press `t`");
     screen.expect("remove it with `:down web001`");
-    advice(Fixture::new(3).read_only()).expect("to go back, run `dropscale deploy --undo`");
+    advice(Fixture::new(3).read_only()).expect("to roll back, run `dropscale deploy --undo`");
 }
 
 #[test]

@@ -308,8 +308,8 @@ fn a_silent_droplet_keeps_the_values_of_the_api_with_their_age_and_the_reason() 
         }
     });
     screen.expect("live: 2 of 4");
-    screen.expect("web001  no live values: permission denied");
-    screen.expect("web002  no live values: no response within 20s");
+    screen.expect("web001  no live metrics: permission denied");
+    screen.expect("web002  no live metrics: no response within 20s");
     screen.expect(" old: permission denied");
     screen.expect("CPU ~");
     snapshot("live_failures", &screen);

@@ -85,7 +85,7 @@ fn the_release_page_compares_both_versions() {
     for text in [
         "Trying web-v2",
         "1 clone     20% of traffic",
-        "✓ snapshot  ✓ booted  ✓ healthy  ● trial  ○ 0 of 3 replaced",
+        "✓ snapshot  ✓ booted  ✓ healthy  ● canary  ○ 0 of 3 replaced",
         "╭ Server errors",
         "╭ Response p95",
     ] {

@@ -60,7 +60,7 @@ fn a_lost_clone_has_a_lane_its_programs_and_its_last_lines_at_every_size() {
         let mut screen = night(droplets, (80, 24));
         for (width, height) in [(80, 24), (120, 36), (200, 60)] {
             screen.resize(width, height);
-            screen.expect(if width > 80 { "connect() failed" } else { "T last lines" });
+            screen.expect(if width > 80 { "connect() failed" } else { "T final logs" });
             snapshot(&format!("recording_{droplets}_{width}x{height}"), &screen);
         }
         for (width, height) in
@@ -124,7 +124,7 @@ fn the_kept_lines_of_a_deleted_clone_open_without_a_login_and_lead_back_to_its_e
     screen.keys("j");
     let before = screen.text();
     assert_eq!(screen.keys("T"), []);
-    screen.expect("Last log lines of web002");
+    screen.expect("Final logs of web002");
     screen.expect("connect() failed");
     screen.resize(80, 12);
     screen.press(KeyCode::End);

@@ -105,7 +105,7 @@ fn going_back_first_offers_to_retire_the_base_droplet() {
     screen.expect("The base droplet runs the bad version");
     screen.press(KeyCode::Enter);
     screen.expect("takes the place");
-    screen.expect("Do not delete it");
+    screen.expect("not delete it: its tags hold the state");
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn a_rejection_is_said_once_with_the_step_that_failed() {
     for (width, height) in [(80, 24), (200, 60), (120, 36)] {
         screen.resize(width, height);
         screen.expect("web-next was rejected  6.7% of all responses are server errors, 0.1% before.");
-        screen.expect("✓ snapshot  ✓ booted  ✓ healthy  ✗ trial  ○ all  ✓ taken back");
+        screen.expect("✓ snapshot  ✓ booted  ✓ healthy  ✗ canary  ○ all  ✓ rolled back");
         assert_eq!(screen.text().matches("6.7%").count(), 1);
         screen.expect("--retire-base");
         screen.expect("╭ Droplets");

@@ -1,4 +1,4 @@
-//! What `history --details` prints below the steps, where a reader looks first: the incidents, and the last log lines of failed clones.
+//! What `history --details` prints below the steps, where a reader looks first: the incidents, and the final logs of failed clones.
 
 use std::fmt::Write;
 

@@ -12,7 +12,7 @@ use crate::model::cluster::{ClusterSpec, Droplet, Health, Member, Observation, R
 
 const LONGEST_DELAY: Duration = Duration::from_secs(10);
 
-/// Returns true if a clone never served, is unhealthy, or has the version that is being taken back.
+/// Returns true if a clone never served, is unhealthy, or has the version that is being rolled back.
 pub fn has_failed(member: &Member, observation: &Observation, spec: &ClusterSpec) -> bool {
     let release =
         observation.release.as_ref().filter(|it| it.state == ReleaseState::Rejected && observation.releasing.is_some());
@@ -24,7 +24,7 @@ pub fn has_failed(member: &Member, observation: &Observation, spec: &ClusterSpec
 pub async fn keep(work: &DropletWork<'_>, droplet: &Droplet) {
     let (hooks, spec) = (&*work.run.hooks, &work.run.spec);
     if hooks.of_cluster(&spec.name).records {
-        work.note("reading its last log lines");
+        work.note("reading its final logs");
         let seen = work.run.reader.lock().await.last.as_ref().map(|(_, seen)| (seen.account_id.clone(), seen.base));
         let (account, base) = seen.unwrap_or_default();
         let clone = FailedClone { droplet: droplet.clone(), account, base, at: work.run.cloud.clock().now() };

@@ -23,10 +23,7 @@ const CAUSES_IN_OUTPUT: [(&str, &str); 2] = [
         "Permission denied (publickey",
         "Its SSH key was refused. A key in ssh-agent needs SSH_AUTH_SOCK where dropscale runs",
     ),
-    (
-        "Host key verification failed",
-        "Its ssh does not know the host key, and a hook cannot ask. See docs/deploy-tools.md",
-    ),
+    ("Host key verification failed", "Its ssh does not know the host key, and a hook cannot ask. See docs/recipes.md"),
 ];
 
 pub async fn prepare(work: &DropletWork<'_>, clone: &TaggedClone, droplet: &Droplet) -> Result<(), OperationError> {

@@ -103,20 +103,20 @@ fn describe_goal(rollout: &Rollout<'_>) -> String {
     };
     match rollout.record.kind {
         ReleaseKind::Release if rollout.is_renewal() => format!(
-            "Renew the clones of cluster {} from {version}. One new droplet is tried first. If it works, {replaced}.",
+            "Renew the clones of cluster {} from {version}. One new droplet, the canary, goes first. If it works, {replaced}.",
             rollout.spec.name
         ),
         ReleaseKind::Cancel if rollout.is_renewal() => {
             "Stop the renewal: new droplets that have not replaced a clone yet are removed.".to_owned()
         }
         ReleaseKind::Release => format!(
-            "Release {version} to cluster {}. One new droplet is tried first. If it works, {replaced}.",
+            "Release {version} to cluster {}. One new droplet, the canary, goes first. If it works, {replaced}.",
             rollout.spec.name
         ),
         ReleaseKind::Cancel => {
             format!("Stop the release: its new droplet is removed, and {version} stays in use.")
         }
-        ReleaseKind::Undo => format!("Take the release back: {replaced}, and {version} is in use again."),
+        ReleaseKind::Undo => format!("Roll back: {replaced}, and {version} is in use again."),
         ReleaseKind::Repair => format!("Keep {version} in use: {replaced}."),
     }
 }
@@ -213,7 +213,8 @@ fn warnings(deployment: &Deployment, rollout: &Rollout<'_>) -> Vec<String> {
         let name = &base.droplet.name;
         let advice =
             if spec.has_load_balancer() { "With --retire-base, a clone takes its place" } else { "Update it by hand" };
-        let version = if observation.runs_rejected(base) { "a version that was taken back" } else { "another version" };
+        let version =
+            if observation.runs_rejected(base) { "a version that was rolled back" } else { "another version" };
         warnings.push(format!("the base droplet {name} goes on serving {version}. {advice}"));
     }
     warnings.extend(
@@ -260,7 +261,7 @@ impl Run {
                 ReleaseKind::Release if rollout.is_renewal() => "renewing",
                 ReleaseKind::Cancel if rollout.is_renewal() => "stopping the renewal of",
                 ReleaseKind::Release => "trying",
-                ReleaseKind::Cancel | ReleaseKind::Undo => "going back to",
+                ReleaseKind::Cancel | ReleaseKind::Undo => "rolling back to",
                 ReleaseKind::Repair => "completing",
             };
             let text = format!("Release started: {goal} {}", after.version_name(&record.version));

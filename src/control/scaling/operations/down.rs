@@ -66,7 +66,7 @@ static START_DRAINING: OperationKind = OperationKind { phases: &[Phase::Lock, Ph
 
 /// The second part, after their last jobs.
 static REMOVE_IDLE: OperationKind = OperationKind {
-    activity: "Removing idle workers",
+    activity: "Removing idle queue workers",
     // The first part has changed the number of droplets that serve.
     direction: ScalingAction::NoChange,
     phases: &[],

@@ -32,7 +32,7 @@ impl OperationKind {
     pub const RECOVER: &'static Self = &Self {
         key: "recover",
         name: "Recovery",
-        activity: "Finishing an earlier operation",
+        activity: "Resuming an earlier operation",
         title: "Finish interrupted operations",
         button: "finish",
         questions: ["Finish it?", "Finish them?"],
@@ -171,7 +171,7 @@ async fn recover_addition(work: &DropletWork<'_>, observation: &Observation, mut
     } else if member.is_some_and(|member| member.droplet.status == DropletStatus::New) {
         Some("its creation did not end")
     } else if member.is_some_and(|member| is_taken_back(work, member, observation)) {
-        Some("its version was taken back")
+        Some("its version was rolled back")
     } else if !was_left_to_cloud && member.is_none_or(|m| !m.attached) && is_late(work, &clone).await {
         Some("it did not become ready in time")
     } else {

@@ -20,7 +20,7 @@ pub enum ReleaseKind {
     Release,
     /// Stop trying a new version.
     Cancel,
-    /// Go back to the previous version.
+    /// Roll back to the previous version.
     Undo,
     /// Replace the droplets that do not run the version in use.
     Repair,

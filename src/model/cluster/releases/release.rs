@@ -175,7 +175,7 @@ pub struct Trial {
     pub since: Vec<Responses>,
     /// When the newest droplet first passed its health check.
     pub joined_at: Option<Timestamp>,
-    /// While a version is taken back, the CPU usage of the droplets that do not run it, in percent.
+    /// While a version is rolled back, the CPU usage of the droplets that do not run it, in percent.
     pub good_cpu: Option<f64>,
 }
 

@@ -113,7 +113,7 @@ const OPERATIONS: &[TagKind] = &[
         fields: "<time>",
         read: |fields| parse_unix_seconds(fields).map(|at| TagValue::Marker(Marker { at })),
         carrier: Carrier::Base,
-        meaning: "The marker of `scale.go`. It starts the cooldown",
+        meaning: "The cooldown tag, which `scale.go` also uses",
         end: "after the cooldown and `metrics_window`",
         removers: &[Remover::CleanUp, Remover::Undo],
         signs: &[Sign::Base],
@@ -171,7 +171,7 @@ const OPERATIONS: &[TagKind] = &[
         fields: "<time>:<nonce>",
         read: |fields| OperationTag::from_fields(fields).map(TagValue::Preparing),
         carrier: Carrier::Clone,
-        meaning: "`clone.prepare` may be running on this worker. It only drains once the droplet says that it is not",
+        meaning: "`clone.prepare` may be running on this queue worker. It only drains once the droplet says that it is not",
         end: "when the end of every run is known",
         removers: &[Remover::CleanUp],
         signs: &[],
@@ -193,7 +193,7 @@ const OPERATIONS: &[TagKind] = &[
         fields: "<time>:<nonce>",
         read: |fields| OperationTag::from_fields(fields).map(TagValue::Finishing),
         carrier: Carrier::Clone,
-        meaning: "It [finishes its jobs](workers.md#draining). Once it is idle, it also gets a draining tag with \
+        meaning: "It [finishes its jobs](hooks.md#draining). Once it is idle, it also gets a draining tag with \
                   the same nonce, and with the time 0 if it was off",
         end: "when it is deleted",
         removers: &[Remover::Person, Remover::Adopt, Remover::CleanUp],
@@ -206,7 +206,7 @@ const OPERATIONS: &[TagKind] = &[
         read: |fields| OperationTag::from_fields(fields).map(TagValue::LastCheck),
         carrier: Carrier::Clone,
         meaning: "A response that shows it is new enough for the [last check of a \
-                  removal](late-api.md#keeping-a-clone)",
+                  removal](api.md#keeping-a-clone)",
         end: "after that check",
         removers: &[Remover::CleanUp],
         signs: &[],

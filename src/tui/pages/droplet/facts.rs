@@ -54,7 +54,7 @@ fn machine(context: &Context, member: &Member) -> [Line<'static>; 3] {
         Role::Base => "base droplet, never removed",
         Role::Clone if droplet.is_protected(&context.cluster.spec) => "protected clone, never removed",
         Role::Clone => "clone",
-        Role::Guest => "guest, never changed by dropscale",
+        Role::Guest => "unmanaged, never changed by dropscale",
     };
     let price = size.price.map_or(UNKNOWN.to_owned(), |price| format!("{}/mo", dollars(price.monthly)));
     let memory = match size.memory_mib {

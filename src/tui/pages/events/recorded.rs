@@ -49,7 +49,7 @@ pub fn last_events(context: &Context, count: usize) -> Vec<Event> {
     all
 }
 
-/// Returns true if the event says that the last log lines of a droplet were kept.
+/// Returns true if the event says that the final logs of a droplet were kept.
 pub fn is_of_final_logs(event: &Event) -> bool {
     event.id & STEP == FINAL_LOGS
 }

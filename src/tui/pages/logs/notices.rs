@@ -54,8 +54,8 @@ impl Notices {
         }
         groups.stable_sort_by_key(|(notice, _)| Reverse(level(notice)));
         let all = MAX_DROPLETS + self.left_out;
-        let limit =
-            (self.left_out > 0).then(|| (Level::Info, format!("{MAX_DROPLETS} of {all} droplets, the sickest first")));
+        let limit = (self.left_out > 0)
+            .then(|| (Level::Info, format!("{MAX_DROPLETS} of {all} droplets, the least healthy first")));
         let texts = groups.into_iter().map(|(notice, mut names)| {
             names.sort_unstable();
             (level(&notice), format!("{}: {notice}", short_list(&names, |name| *name)))

@@ -29,7 +29,7 @@ impl Comparison<'_> {
         if image == self.release.in_use.image {
             Some("in use".to_owned())
         } else if Deployment::is_undo_advisable(seen) && Deployment::undo(seen)?.version().image == image {
-            Some(format!("{key} goes back to it"))
+            Some(format!("{key} rolls back to it"))
         } else {
             let unused = unused_snapshots(seen, &self.context.cluster.spec);
             unused.iter().any(|it| it.id == image).then(|| "its snapshot is no longer needed".to_owned())

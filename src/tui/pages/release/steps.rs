@@ -23,7 +23,7 @@ pub enum Progress {
 }
 
 /// What a new version goes through before it replaces more than one clone.
-const FIRST_STEPS: [&str; 4] = ["snapshot", "booted", "healthy", "trial"];
+const FIRST_STEPS: [&str; 4] = ["snapshot", "booted", "healthy", "canary"];
 
 fn step(theme: &Theme, progress: Progress, name: &str) -> Span<'static> {
     let name = if (progress, name) == (Progress::Running, FIRST_STEPS[1]) { "booting" } else { name };
@@ -59,8 +59,8 @@ impl Comparison<'_> {
             (ReleaseState::Accepted, true) => (format!("Replacing {old} by {new}"), theme.capacity),
             (ReleaseState::Accepted, false) => (format!("{new} is in use"), theme.ok),
             (ReleaseState::Rejected, _) if self.failure().is_some() => (format!("{new} was rejected"), theme.error),
-            (ReleaseState::Rejected, true) => (format!("Going back to {old}"), theme.warning),
-            (ReleaseState::Rejected, false) => (format!("{new} was taken back"), theme.warning),
+            (ReleaseState::Rejected, true) => (format!("Rolling back to {old}"), theme.warning),
+            (ReleaseState::Rejected, false) => (format!("{new} was rolled back"), theme.warning),
         };
         Span::styled(text, style).bold()
     }
@@ -121,7 +121,7 @@ impl Comparison<'_> {
     pub fn steps(&self) -> Line<'static> {
         let theme = self.context.theme();
         let last = if self.is_running() { Progress::Running } else { Progress::Done };
-        let back = step(theme, last, if self.is_running() { "going back" } else { "taken back" });
+        let back = step(theme, last, if self.is_running() { "rolling back" } else { "rolled back" });
         let (mut steps, left) = match (self.release.state, self.failure()) {
             _ if self.record.kind == ReleaseKind::Repair => (vec![step(theme, last, "outdated clones replaced")], 0),
             (ReleaseState::Rejected, None) => (vec![back], 0),

@@ -222,7 +222,7 @@ fn a_confirmed_command_runs_although_another_controller_has_finished_the_recover
     pty.expect("[y/N]");
     cloud.api.world.with(|world| world.delete_tag(&started).unwrap());
     pty.keys("y\n");
-    pty.expect("Finishing an earlier operation first");
+    pty.expect("Resuming an earlier operation first");
     pty.expect("web002 is serving");
     assert_eq!(pty.wait_for_end(), 0);
 }

@@ -81,7 +81,7 @@ fn an_error_restores_the_terminal_and_is_printed() {
     pty.keys("r");
     assert_eq!(pty.wait_for_end(), 1);
     pty.assert_restored();
-    pty.expect("the worker stopped");
+    pty.expect("the control loop stopped");
 }
 
 #[test]

@@ -62,7 +62,7 @@ impl Checker {
             .then(|| format!("droplet {id} is shut down although no other droplet is healthy"))
     }
 
-    /// Nothing is removed automatically while most droplets fail, unless a version that is being taken back explains that.
+    /// Nothing is removed automatically while most droplets fail, unless a version that is being rolled back explains that.
     pub(super) fn check_mass_failure(
         &self,
         call: &Call,
