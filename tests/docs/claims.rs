@@ -58,3 +58,47 @@ fn each_path_and_each_test_that_the_manual_names_exists() {
     }
     assert!(missing.is_empty(), "{missing:#?}");
 }
+
+/// The pages that the messages and the example configurations of released versions name.
+const RELEASED_PAGES: [&str; 12] = [
+    "architecture",
+    "configuration",
+    "fast-path",
+    "hooks",
+    "own-metrics",
+    "production",
+    "recording",
+    "releasing",
+    "setup",
+    "ssh",
+    "tags",
+    "workers",
+];
+
+#[test]
+fn each_page_that_the_code_or_a_released_version_names_exists() {
+    let code = code();
+    let named = code.split("docs/").skip(1).filter_map(|rest| Some(rest.split_once(".md")?.0));
+    let named = named.filter(|name| name.chars().all(|c| c.is_ascii_lowercase() || c == '-'));
+    for name in named.chain(RELEASED_PAGES) {
+        assert!(project(&format!("docs/{name}.md")).exists(), "docs/{name}.md");
+    }
+}
+
+#[test]
+fn the_index_lists_each_page() {
+    let index = fs::read_to_string(project("docs/README.md")).unwrap();
+    for entry in fs::read_dir(project("docs")).unwrap() {
+        let name = entry.unwrap().file_name().into_string().unwrap();
+        let is_listed = index.contains(&format!("]({name})"));
+        assert!(is_listed || ["README.md", "fast-path.md"].contains(&name.as_str()), "{name}");
+    }
+}
+
+#[test]
+fn the_manual_has_at_most_34000_words() {
+    let pages = manual().into_iter().filter(|(path, _)| !path.ends_with("CHANGELOG.md"));
+    let count = |page: &str| page.split_whitespace().filter(|word| word.contains(char::is_alphanumeric)).count();
+    let words: usize = pages.map(|(_, page)| count(&page)).sum();
+    assert!(words <= 34_000, "{words} words. Cut repetition, and not sentences");
+}

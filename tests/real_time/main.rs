@@ -11,6 +11,7 @@ mod commands;
 mod common;
 mod databases;
 mod doctor;
+mod guide;
 mod jobs;
 mod journal;
 mod kill;

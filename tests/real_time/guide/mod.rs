@@ -1,0 +1,188 @@
+//! Follows the guide as a reader does: the real program runs each `console` block, with the settings of the `toml` blocks before it.
+
+mod transcript;
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+
+use dropscale::simulator::{Flaw, Scenario};
+use toml::{Table, Value};
+
+use self::transcript::{Exchange, blocks, exchanges};
+use crate::commands::type_into;
+use crate::release::site::Site;
+use crate::{launcher, poll};
+
+/// Makes operations take seconds. A canary gets few requests in that time.
+const QUICK: &str = "release.min_requests = 10\n\
+    timing = { poll = '1s', metrics_step = '1s', metrics_window = '4s', lock_settle = '50ms', step_poll = '500ms', drain = 0 }";
+
+fn page(name: &str) -> String {
+    fs::read_to_string(format!("{}/docs/{name}.md", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
+/// The configuration that the page on the setup shows.
+fn configuration() -> String {
+    blocks(&page("setup")).find(|(language, _)| *language == "toml").unwrap().1.to_owned()
+}
+
+fn merge(into: &mut Table, from: Table) {
+    for (key, value) in from {
+        match (into.get_mut(&key), value) {
+            (Some(Value::Table(old)), Value::Table(new)) => merge(old, new),
+            (_, value) => drop(into.insert(key, value)),
+        }
+    }
+}
+
+/// An account with these droplets. Each request per second costs a droplet 1% of its CPU.
+fn account(cluster: &str, requests_per_second: u32) -> Scenario {
+    let text = format!(
+        "description = 'the guide'\nhistory = '10m'\ncluster = {{ size = 's-1vcpu-2gb', {cluster} }}\n\
+         snapshot.time = '0s'\nload_balancer.healthy_after = '0s'\nlimits = {{ hour = 1000000, minute = 50000 }}\n\
+         boot = {{ time = '0s', ready_after = '0s', shutdown = '0s' }}\n\
+         metrics = {{ step = '1s', lag = '0s', load_smoothing = '1s' }}\nworkload.base = {requests_per_second}.0"
+    );
+    Scenario::parse(&text, "test").unwrap()
+}
+
+fn three_droplets() -> Scenario {
+    account("base = 'web-1', clones = 2", 150)
+}
+
+struct Reader(Site);
+
+impl Reader {
+    fn new(scenario: Scenario) -> Self {
+        Self(Site::unconfigured(scenario))
+    }
+
+    /// A reader who has set up the cluster already.
+    fn with_cluster(scenario: Scenario) -> Self {
+        let reader = Self::new(scenario);
+        reader.0.configure(&configuration());
+        reader.edit(&format!("[clusters.web]\n{QUICK}"));
+        reader
+    }
+
+    fn file(&self) -> PathBuf {
+        launcher::config_folder(self.0.home.path()).join("dropscale/config.toml")
+    }
+
+    fn settings(&self) -> Table {
+        fs::read_to_string(self.file()).unwrap().parse().unwrap()
+    }
+
+    fn edit(&self, block: &str) {
+        let mut settings = self.settings();
+        merge(&mut settings, block.parse().unwrap());
+        fs::write(self.file(), settings.to_string()).unwrap();
+        self.0.run("info --check", 0);
+    }
+
+    fn run(&self, exchange: &Exchange<'_>) -> String {
+        let mut command = self.0.command(exchange.line);
+        let path = command.get_envs().find(|(name, _)| *name == "PATH").unwrap().1.unwrap();
+        let path = format!("{}:{}", self.0.home.path().display(), path.display());
+        command.env("PATH", path).env("NO_COLOR", "1").env("LANG", "C.UTF-8");
+        let (_, printed) = type_into(&command, exchange.typed());
+        // The terminal echoes the answer before the question.
+        let printed = printed.strip_prefix("y\r\n").unwrap_or(&printed);
+        printed.replace(self.file().to_str().unwrap(), "~/.config/dropscale/config.toml")
+    }
+
+    fn check(&self, exchange: &Exchange<'_>) {
+        let mut printed = self.run(exchange);
+        if exchange.line == "status" {
+            // Metrics arrive a moment after a change.
+            poll::until(&format!("output as on the page, but\n{printed}"), || {
+                exchange.matches(&printed) || {
+                    printed = self.run(exchange);
+                    false
+                }
+            });
+        }
+        assert!(exchange.matches(&printed), "`dropscale {}` has printed:\n{printed}", exchange.line);
+    }
+
+    fn follow(&self, name: &str) {
+        let mut commands = 0;
+        for (language, block) in blocks(&page(name)) {
+            match language {
+                "console" => commands += exchanges(block).inspect(|exchange| self.check(exchange)).count(),
+                "toml" if name != "setup" => self.edit(block),
+                _ => {}
+            }
+        }
+        assert!(commands > 0, "{name} shows no command with its output");
+    }
+}
+
+#[test]
+fn getting_started_and_setting_up_a_cluster() {
+    let reader = Reader::new(account("base = 'web-1', plain = true", 85));
+    reader.follow("getting-started");
+    reader.follow("setup");
+    let mut settings = reader.settings();
+    merge(&mut settings, configuration().parse().unwrap());
+    assert_eq!(settings, reader.settings(), "the page shows settings that `init` has not written");
+}
+
+#[test]
+fn monitoring_a_cluster() {
+    Reader::with_cluster(three_droplets()).follow("monitoring");
+}
+
+#[test]
+fn scaling_by_hand() {
+    Reader::with_cluster(account("base = 'web-1', clones = 0", 50)).follow("scaling");
+}
+
+#[test]
+fn how_autoscaling_decides() {
+    // The commands show the basic rule. It decides alone if the load balancer has counted no requests.
+    let mut scenario = account("base = 'web-1', clones = 3", 325);
+    scenario.load_balancer.network = true;
+    Reader::with_cluster(scenario).follow("autoscaling");
+}
+
+#[test]
+fn running_in_production() {
+    Reader::with_cluster(three_droplets()).follow("production");
+}
+
+#[test]
+fn releasing_and_troubleshooting() {
+    let reader = Reader::with_cluster(three_droplets());
+    reader.0.api.world.with(|world| world.add_snapshot("web-v2", Flaw::Errors));
+    reader.follow("releasing");
+    reader.follow("troubleshooting");
+}
+
+#[test]
+fn scaling_queue_workers() {
+    let reader = Reader::new(account("base = 'jobs-1', plain = true", 50));
+    let redis = reader.0.home.path().join("redis-cli");
+    fs::write(&redis, "#!/bin/sh\necho 6\n").unwrap();
+    fs::set_permissions(&redis, fs::Permissions::from_mode(0o755)).unwrap();
+    reader.follow("workers");
+}
+
+#[test]
+fn each_command_in_a_shell_block_of_the_manual_is_understood() {
+    let pages = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/docs")).unwrap();
+    let mut commands = 0;
+    for page in pages.map(|entry| fs::read_to_string(entry.unwrap().path()).unwrap()) {
+        let lines = blocks(&page).filter(|(language, _)| *language == "sh").flat_map(|(_, block)| block.lines());
+        for line in lines.map(|line| line.trim_start_matches("sudo ")).filter(|line| line.starts_with("dropscale")) {
+            let words = shell_words::split(line).unwrap();
+            let words = words.iter().take_while(|word| !["|", "<", ">"].contains(&word.as_str()));
+            dropscale::commands::command_line()
+                .try_get_matches_from(words)
+                .unwrap_or_else(|error| panic!("{line}: {error}"));
+            commands += 1;
+        }
+    }
+    assert!(commands > 20, "{commands}");
+}
