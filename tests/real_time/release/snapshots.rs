@@ -60,9 +60,14 @@ fn a_snapshot_that_is_foreign_or_used_anywhere_is_kept() {
         world.rename_snapshot(renamed, "golden");
         // A person has chosen the same name.
         world.add_snapshot("unused", Flaw::None);
-        let (region, size) = (world.scenario().region.clone(), "s-1vcpu-2gb".to_owned());
-        let staging =
-            dropscale::cloud::NewDroplet { name: "staging".to_owned(), region, size, image: run, ..Default::default() };
+        let (region, slug) = (world.scenario().region.clone(), "s-1vcpu-2gb".to_owned());
+        let staging = dropscale::cloud::NewDroplet {
+            name: "staging".to_owned(),
+            region,
+            size: slug,
+            image: run,
+            ..Default::default()
+        };
         world.create_droplet(&staging).unwrap();
         world.create_tag(&format!("dropscale-release:shop:2:accepted:7:s-1vcpu-1gb:{released}:s-1vcpu-1gb")).unwrap();
         let record =
