@@ -95,7 +95,9 @@ impl Checker {
             _ if parse_replaces(tag).is_some() => was.tags.contains(tag),
             _ if is_check_tag(tag) => was.tags.contains(tag) || (is_clone && is.has_operation()),
             _ if tag == UNPREPARED_TAG => was.tags.contains(tag) && is.is_pending(),
-            _ if tag.starts_with("dropscale-preparing:") => was.tags.contains(tag) || (is_clone && is.is_pending()),
+            _ if tag.starts_with("dropscale-preparing:") => {
+                was.tags.contains(tag) || (is.is_pending() && (is_clone || self.touched.contains_key(&id)))
+            }
             // The drain command runs without the lock, and can fail long after a person has kept the worker.
             _ if tag == "dropscale-drain-failed" => (is_clone && is.is_finishing()) || self.touched.contains_key(&id),
             _ if is_requested && [PROTECT_TAG, DETACHED_TAG, BALANCER_TAG, "dropscale-retired"].contains(&tag) => true,
