@@ -311,7 +311,7 @@ fn the_arguments_of_programs_are_never_printed() {
     for (text, expected) in [
         (configuration(&valid), "true (arguments hidden)"),
         (configuration(&valid).replace("false", "'lb'"), "clone.drain needs"),
-        (configuration("clone.check = ['true', 'hunter2', 6379]"), "clone.check must be a path"),
+        (configuration("clone.check = ['true', 'hunter2', 6379]"), "clone.check must be a command"),
         (configuration(&format!("metrics = [{{ command = {command} }}]")), "metrics must be a table"),
     ] {
         fs::write(home.path().join("config.toml"), text).unwrap();
