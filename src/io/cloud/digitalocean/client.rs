@@ -76,7 +76,10 @@ impl Client {
 
     /// Returns true if other programs with this token seem to have used half of this minute's limit.
     pub(crate) fn is_minute_half_used(&self) -> bool {
-        self.connection.others_this_minute() >= self.connection.usage().minute_limit / 2
+        // Responses overtake each other, so the estimate can be too low by the requests that were sent together.
+        const CONCURRENT_LISTS: u32 = 10;
+        let others = self.connection.others_this_minute();
+        others > 0 && others.saturating_add(CONCURRENT_LISTS) >= self.connection.usage().minute_limit / 2
     }
 
     pub(crate) fn is_real_api(&self) -> bool {
