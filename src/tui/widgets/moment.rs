@@ -58,7 +58,7 @@ pub fn draw_moment(
     let mut lines = sample.map(|sample| programs(context, past, (id, sample), most)).unwrap_or_default();
     if let Some(words) = words {
         lines.extend((!lines.is_empty() && inner.height > 12).then(Line::default));
-        lines.push(Line::styled("LAST LOG LINES", theme.label));
+        lines.push(Line::styled("FINAL LOGS", theme.label));
         let rest = last_lines(words, usize::from(inner.height).saturating_sub(lines.len()), context);
         lines.extend(rest.into_iter().map(|line| Line::styled(fit(&line.to_string(), inner.width.into()), line.style)));
     }

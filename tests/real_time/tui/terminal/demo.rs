@@ -91,7 +91,7 @@ fn the_default_demo_has_an_incident_with_lanes_and_log_lines() {
     let mut pty = start();
     pty.expect("web-base");
     pty.keys("e");
-    for text in ["convert ran away with the CPU on web001", "CPU of each droplet", "LAST LOG LINES"] {
+    for text in ["convert ran away with the CPU on web001", "CPU of each droplet", "FINAL LOGS"] {
         pty.expect(text);
     }
 }
