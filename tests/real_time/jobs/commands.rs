@@ -191,7 +191,8 @@ fn deploy_and_a_rehearsal_succeed() {
     let (api, home) = (Api::new(1, 0.1), tempfile::tempdir().unwrap());
     api.world.with(|world| world.add_snapshot("next", Flaw::None));
     // An idle report in the second of the boot does not count. The few attempts of a rehearsal must outlast that second.
-    let timing = QUICK.replace("'50ms'", "'500ms'");
+    let timing = QUICK.replace("'100ms'", "'500ms'");
+    assert_ne!(timing, QUICK);
     let settings = format!("{timing}\ntarget.cpu = 60\nclone = {{ drain = 'true', check = 'true' }}");
     fs::write(home.path().join("config.toml"), configuration(&settings)).unwrap();
     for line in ["deploy next --yes", "doctor --rehearse --yes"] {
