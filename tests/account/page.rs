@@ -230,7 +230,7 @@ async fn a_group_has_the_usual_pages_and_no_way_to_change_anything() {
         visit.run([Command::Run { cluster, operation }, Command::Auto { cluster, on: true }].map(Task::Send).to_vec());
     }
     visit.press(KeyCode::Enter);
-    visit.expect("used on /").await;
+    visit.expect("GB left").await;
     visit.keys("S");
     assert!(matches!(&visit.tasks[..], [Task::Ssh(droplet)] if droplet.name == "shop001"));
     visit.keys("0p");
