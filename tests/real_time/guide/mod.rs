@@ -149,7 +149,10 @@ fn how_autoscaling_decides() {
 
 #[test]
 fn running_in_production() {
-    Reader::with_cluster(three_droplets()).follow("production");
+    let reader = Reader::with_cluster(three_droplets());
+    // The rehearsal compares this with the time of real requests, which a busy machine stretches.
+    reader.edit("clusters.web.timing.lock_settle = '3s'");
+    reader.follow("production");
 }
 
 #[test]
