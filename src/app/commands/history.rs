@@ -325,6 +325,10 @@ impl HistoryEntry {
         }
     }
 
+    fn release(&self) -> Option<&PastRelease> {
+        if let Self::Release(release) = self { Some(release) } else { None }
+    }
+
     fn document(&self) -> Value {
         match self {
             Self::Step(record) => {

@@ -127,6 +127,11 @@ fn every_machine_sees_a_rejection_and_what_the_base_droplet_serves() {
     let progress = &ended.says("The base droplet base still serves bad").document["progress"];
     assert_eq!(progress["verdict"]["result"], "fails");
     assert_eq!((&progress["versions"][0]["snapshot"], &progress["versions"][0]["serving"]), (&"bad".into(), &1.into()));
+    let history = site.run("history -o text", 0).text;
+    let rows = history.lines().skip(1).filter(|line| !line.starts_with(' '));
+    let kinds: Vec<&str> = rows.filter_map(|row| row.split_whitespace().nth(2)).collect();
+    assert!(kinds.contains(&"release") && !kinds.contains(&"replace"), "a rejection is one row:\n{history}");
+    site.run("history --details -o text", 0).says("bad is rejected");
     std::fs::remove_file(crate::launcher::state_folder(site.home.path()).join("journal.jsonl")).unwrap();
     assert_eq!(site.run("status", 0).document["release"], *progress);
     site.run("status -o text", 0).says("Serving: bad on 1 droplet (base), snap on 1 droplet (web001)");

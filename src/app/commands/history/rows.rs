@@ -45,6 +45,17 @@ impl RecordedOperation<'_> {
     fn is_done(&self) -> bool {
         self.last.outcome.as_deref() == Some("done")
     }
+
+    /// The row of a release stands for all of its steps that went well, and for the one that only gave its verdict.
+    fn is_told_by(&self, releases: &[&PastRelease]) -> bool {
+        let is_step = self.last.kind.as_deref().and_then(OperationKind::find).is_some_and(OperationKind::is_of_release);
+        let mut earlier = releases.iter().take_while(|release| release.record.at <= self.last.at);
+        let text = self.last.text.as_deref().unwrap_or_default();
+        let gives_verdict = |release: &PastRelease| {
+            self.phases.is_empty() && release.record.has_failed() && text.contains(&release.reason())
+        };
+        is_step && earlier.any(|release| self.is_done() || gives_verdict(release))
+    }
 }
 
 /// Returns the operations of the journal, oldest first.
@@ -106,12 +117,8 @@ pub fn summary(entries: &[HistoryEntry], existing: Option<&BTreeSet<u64>>, style
         };
         operations.iter().any(is_part)
     };
-    // A release has one row for all of its steps that went well.
-    let recorded_since = entries.iter().find(|entry| matches!(entry, HistoryEntry::Release(_))).map(HistoryEntry::at);
-    let is_shown = |RecordedOperation { last, .. }: &&RecordedOperation| {
-        let is_step = last.kind.as_deref().and_then(OperationKind::find).is_some_and(OperationKind::is_of_release);
-        !is_step || last.outcome.as_deref() != Some("done") || recorded_since.is_none_or(|since| last.at < since)
-    };
+    let releases: Vec<&PastRelease> = entries.iter().filter_map(HistoryEntry::release).collect();
+    let is_shown = |operation: &&RecordedOperation| !operation.is_told_by(&releases);
     let mut rows: Vec<(Timestamp, Vec<Cell>)> =
         operations.iter().filter(is_shown).map(|it| (it.first.at, operation_row(it, style))).collect();
     for entry in entries {
