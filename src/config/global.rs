@@ -57,9 +57,8 @@ pub(crate) fn api_url_warning(config: &Config, flags: &Flags, environment: &Envi
         .then(|| format!("{API_URL_VARIABLE} is set but empty, so the real API at {} is used", config.api_url))
 }
 
-/// Returns a configuration without clusters, whose receivers are still apart.
+/// Returns a configuration without clusters, and separately the receivers of notifications.
 pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> (Config, Vec<Subscription>) {
-    let subscriptions;
     let config = Config {
         api_url: input.read(
             &TOP,
@@ -92,27 +91,24 @@ pub fn read_global(input: &mut Input<'_>, flags: &Flags) -> (Config, Vec<Subscri
             flag("mouse").default(false).flag("--mouse", flags.mouse.then_some(true)).lenient(),
             "Use the mouse in the terminal interface, as with `--mouse`. Hold Shift to select text.",
         ),
-        live: input.read(&TOP, flag("live").default(false).lenient(), "Read live metrics over SSH as soon as the terminal interface opens."),
-charts: input.read(&TOP, one_of("charts", &["braille", "blocks"]).default("braille").lenient(), "The characters of live charts and panels. Use `blocks` if your font lacks braille."),
-ssh: read_ssh(input),
+        live: input.read(
+            &TOP,
+            flag("live").default(false).lenient(),
+            "Read live metrics over SSH as soon as the terminal interface opens.",
+        ),
+        charts: input.read(
+            &TOP,
+            one_of("charts", &["braille", "blocks"]).default("braille").lenient(),
+            "The characters of live charts and panels. Use `blocks` if your font lacks braille.",
+        ),
+        ssh: read_ssh(input),
         journal: input.read(
             &TOP,
             flag("journal").default(true),
             "Record operations in a local file for `dropscale history`.",
         ),
-        notify: {
-subscriptions = read_subscriptions(input);
-Vec::new()
-},
-        columns: input.read(
-            &TOP,
-            list("columns", &format!("a list of columns ({})", column_names().join(", ")), column)
-                .optional("chosen automatically")
-                .lenient()
-                .example(vec!["status", "cpu", "memory", "age", "price"]),
-            "The columns of the droplet table after the name. Columns that do not fit are left out, starting with the last. \
-             Type `:columns` in the terminal interface to try them out.",
-        ),
+        notify: Vec::new(),
+        columns: None,
         keymap: Keymap::default(),
         clusters: Vec::new(),
         chosen: None,
@@ -120,18 +116,29 @@ Vec::new()
         warnings: Vec::new(),
         settings: Vec::new(),
     };
-    (config, subscriptions)
+    let subscriptions = read_subscriptions(input);
+    (Config { columns: read_columns(input), ..config }, subscriptions)
 }
 
 fn read_subscriptions(input: &mut Input<'_>) -> Vec<Subscription> {
+    let example = Table::from_iter([("webhook".to_owned(), "https://example.com/alerts".into())]);
     input.read(
-            &TOP,
-            notify("notify").default(Vec::<Value>::new()).example(Value::Array(vec![Value::Table(Table::from_iter([(
-                "webhook".to_owned(),
-                "https://example.com/alerts".into(),
-            )]))])),
-            "The receivers of notifications from `dropscale auto --watch`, each with its `events`. docs/service.md explains it.",
-        )
+        &TOP,
+        notify("notify").default(Vec::<Value>::new()).example(vec![example]),
+        "The receivers of notifications from `dropscale auto --watch`, each with its `events`. docs/service.md explains it.",
+    )
+}
+
+fn read_columns(input: &mut Input<'_>) -> Option<Vec<Column>> {
+    input.read(
+        &TOP,
+        list("columns", &format!("a list of columns ({})", column_names().join(", ")), column)
+            .optional("chosen automatically")
+            .lenient()
+            .example(vec!["status", "cpu", "memory", "age", "price"]),
+        "The columns of the droplet table after the name. Columns that do not fit are left out, starting with the last. \
+         Type `:columns` in the terminal interface to try them out.",
+    )
 }
 
 /// How much is kept of the recordings of all clusters.
