@@ -1,6 +1,6 @@
 //! The events that a user can be notified of.
 
-/// An event that a user can be notified of. The program has more of them.
+/// An event that a user can be notified of. Events added after 0.3.0, such as `certificate_expiring`, are not included.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NotifyEvent {
     /// The cluster needs more droplets than it may have.

@@ -84,7 +84,7 @@ pub(crate) struct Subscription {
 }
 
 impl Subscription {
-    /// Leaves out the events that the library has no word for.
+    /// Leaves out the events that [`NotifyEvent`] lacks.
     pub fn to_notify(&self) -> Notify {
         let released = |event: &AlertEvent| NotifyEvent::ALL.into_iter().find(|it| AlertEvent::from(*it) == *event);
         Notify { receiver: self.receiver.clone(), events: self.events.iter().filter_map(released).collect() }

@@ -101,7 +101,7 @@ impl Session {
         })
     }
 
-    /// The journal writer, unless `journal = false` turns the recording off.
+    /// The journal writer, unless `journal = false` is set.
     pub fn journal_writer(&self) -> Option<Arc<JournalWriter>> {
         self.journal_writer.clone()
     }

@@ -62,7 +62,7 @@ pub(crate) fn start_reviews(
 }
 
 impl Reviewer {
-    /// Returns false unless the cluster was refreshed since the last call.
+    /// Updates the review once per refresh of the cluster, and returns true if it did.
     async fn follow(&mut self, cluster: &ClusterState, client: &Client, settings: Option<&dyn Hooks>) -> bool {
         let Some(seen) = cluster.observation.as_deref().filter(|seen| Some(seen.at) != self.refreshed_at) else {
             return false;

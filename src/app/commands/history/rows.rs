@@ -47,7 +47,7 @@ impl RecordedOperation<'_> {
     }
 
     /// The row of a release stands for all of its steps that went well, and for the one that only gave its verdict.
-    fn is_told_by(&self, releases: &[&PastRelease]) -> bool {
+    fn is_covered_by(&self, releases: &[&PastRelease]) -> bool {
         let is_step = self.last.kind.as_deref().and_then(OperationKind::find).is_some_and(OperationKind::is_of_release);
         let mut earlier = releases.iter().take_while(|release| release.record.at <= self.last.at);
         let text = self.last.text.as_deref().unwrap_or_default();
@@ -118,7 +118,7 @@ pub fn summary(entries: &[HistoryEntry], existing: Option<&BTreeSet<u64>>, style
         operations.iter().any(is_part)
     };
     let releases: Vec<&PastRelease> = entries.iter().filter_map(HistoryEntry::release).collect();
-    let is_shown = |operation: &&RecordedOperation| !operation.is_told_by(&releases);
+    let is_shown = |operation: &&RecordedOperation| !operation.is_covered_by(&releases);
     let mut rows: Vec<(Timestamp, Vec<Cell>)> =
         operations.iter().filter(is_shown).map(|it| (it.first.at, operation_row(it, style))).collect();
     for entry in entries {

@@ -1,4 +1,4 @@
-//! Reboots several droplets, one operation each. Autoscaling can work between them, and each one checks the minimum anew.
+//! Reboots several droplets in a row. Each reboot is a separate operation that checks the minimum, so autoscaling can run in between.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -145,7 +145,7 @@ impl RateLimiter {
 
     /// Estimates how many requests other programs have sent in the last minute. The API only tells how many they have sent in the hour,
     /// and when the first of those was. So this is exact within a minute of that one. Later, it assumes that they were either spread
-    /// evenly, or that each earlier minute had as many as programs allow themselves that only look.
+    /// evenly, or that each earlier minute had half of its limit, which is where read-only commands stop.
     pub fn others_this_minute(&self, now: Duration) -> u32 {
         let age = HOUR.saturating_sub(self.others_expire_at.saturating_sub(now));
         let earlier_minutes =

@@ -38,7 +38,7 @@ pub struct InvoiceItem {
 }
 
 impl InvoiceItem {
-    /// Returns true if it has the name of one of the cluster's droplets. Nothing else is left of a deleted one.
+    /// Returns true if it has the name of a clone of the cluster. Only the name is left of a deleted droplet.
     pub(crate) fn was_member(&self, spec: &ClusterSpec) -> bool {
         clone_number(&spec.clone_prefix, self.description.split(' ').next().unwrap_or_default()).is_some()
     }

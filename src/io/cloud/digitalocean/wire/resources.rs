@@ -111,7 +111,7 @@ impl TryFrom<LoadBalancer> for cluster::LoadBalancer {
 #[derive(Clone, Default)]
 pub struct BalancerDetails {
     pub created_at: Option<Timestamp>,
-    /// That of a certificate from Let's Encrypt changes with each renewal.
+    /// A certificate from Let's Encrypt gets a new ID with each renewal.
     pub certificate_ids: BTreeSet<String>,
 }
 
